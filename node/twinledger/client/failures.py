@@ -43,6 +43,7 @@ REFUSED_FOR_NOW: Final = frozenset(
         Code.NO_LEADER,
         Code.STOPPING,
         Code.DRAINING,
+        Code.TIME_UNCERTAIN,
         Code.OVERLOADED,
         Code.REQUEST_TIMEOUT,
         Code.RATE_LIMITED,
@@ -94,7 +95,7 @@ _MAYBE_TAKEN: Final = NOT_KNOWN | {Code.INTERNAL}
 """What a node may also say after it has taken a request. INTERNAL stands for codes that this client
 does not know, too."""
 
-_AT_THE_DOOR: Final = frozenset({Code.TOKEN_EXPIRED, Code.TOKEN_MISSING})
+_AT_THE_DOOR: Final = frozenset({Code.TOKEN_EXPIRED, Code.TOKEN_MISSING, Code.TIME_UNCERTAIN})
 """Only said before anything of a call is read. Other refusals may also cut off an open stream."""
 
 _NEVER_SENT: Final = ("failed to connect to all addresses", "DNS resolution failed")

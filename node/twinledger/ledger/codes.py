@@ -128,6 +128,7 @@ class Code(StrEnum):
     TOKEN_MISSING = "TOKEN_MISSING"  # noqa: S105 - a code
     TOKEN_REFUSED = "TOKEN_REFUSED"  # noqa: S105
     TOKEN_EXPIRED = "TOKEN_EXPIRED"  # noqa: S105
+    TIME_UNCERTAIN = "TIME_UNCERTAIN"
     RATE_LIMITED = "RATE_LIMITED"
 
     # Reading.

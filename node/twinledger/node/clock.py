@@ -28,6 +28,8 @@ WRONG_US: Final = 2_000_000
 """A clock that is further from the others is to be set."""
 _YIELDS_US_MAX: Final = 600_000_000
 """How far back a leader dates its blocks for a node whose clock is behind."""
+_COMPARING_US: Final = 10_000_000
+"""By then a node that starts has heard those that are up, and all know of a clock that was set."""
 _DRIFT_US: Final = 20_000
 """How far two clocks that nobody sets come apart while so many are made, at most."""
 
@@ -89,6 +91,12 @@ class Clock:
     """How far the clocks of those were ahead of this machine's timer to whom there is no stream."""
     _others: Mapping[NodeId, int] = field(default_factory=dict)
     """How far the clocks of the other nodes are ahead of it."""
+    _confirmed_at_us: int = field(init=False)
+    """This machine's timer when most clocks last confirmed the time; at first, at the start."""
+
+    def __post_init__(self) -> None:
+        """Begin to compare clocks."""
+        self._confirmed_at_us = self.timer_us()
 
     def now_us(self) -> int:
         """Return the time, in microseconds since 1970: data for blocks, never for safety."""
@@ -136,11 +144,19 @@ class Clock:
         """Return by what this node knows the time, for a sentence that judges a clock by it."""
         if not self._others:
             return "this node's time"
-        own = self.machine_us() - self.timer_us()
-        every, now = (own, *self._others.values()), self._median(own)
-        if 2 * sum(abs(each - now) <= WRONG_US for each in every) > len(every):
+        if self._is_confirmed():
             return "the clocks of most nodes"
         return "this node's time, which most clocks do not confirm"
+
+    def is_comparing(self) -> bool:
+        """Return whether the next signals may move the time: after a start, or a clock's leap."""
+        recent = self.timer_us() - self._confirmed_at_us < _COMPARING_US
+        return recent and not self._is_confirmed()
+
+    def _is_confirmed(self) -> bool:
+        own = self.machine_us() - self.timer_us()
+        every, now = (own, *self._others.values()), self._median(own)
+        return 2 * sum(abs(each - now) <= WRONG_US for each in every) > len(every) > 1
 
     def signal(self, node: NodeId) -> ClockSignal:
         """Return the signal that a node is to get at this moment."""
@@ -166,6 +182,7 @@ class Clock:
         peer = self._peers.pop(node, None)
         if peer is not None and peer.best is not None:
             self._gone[node] = peer.best.ahead_us
+            self._count()
 
     def forget(self, node: NodeId) -> None:
         """Count the clock of a node no more: it is not on record."""
@@ -186,4 +203,12 @@ class Clock:
 
     def _count(self) -> None:
         measured = {node: best.ahead_us for node, best in self._best().items()}
-        self._others = self._gone | measured
+        self._gone = {node: ahead for node, ahead in self._gone.items() if node not in measured}
+        others = self._gone | measured
+        if self._gone and len(others) > 1 and len(others) % 2:
+            # An even number of clocks can tie, and one less bears as many wrong ones. The one that
+            # was heard longest ago is left out: it may have been set since.
+            del others[next(iter(self._gone))]
+        self._others = others
+        if self._is_confirmed():
+            self._confirmed_at_us = self.timer_us()

@@ -247,3 +247,18 @@ def test_the_first_signal_of_a_stream_is_answered_at_once_and_no_other():
     assert not a.clock.received(NodeId("b"), b.clock.signal(NodeId("a")))
     a.clock.lost(NodeId("b"))
     assert a.clock.received(NodeId("b"), b.clock.signal(NodeId("a")))
+
+
+def test_a_node_compares_clocks_until_most_agree_and_for_ten_seconds_at_most():
+    around = World()
+    machines = around.add(60, 0, 0)
+    clock = machines[0].clock
+    assert clock.is_comparing()
+    around.pass_signals()
+    assert not clock.is_comparing()
+    around.pass_signals(10)
+    machines[1].ahead_us = -60 * SECOND_US
+    around.pass_signals(1)
+    assert clock.is_comparing()
+    around.pass_signals(4)
+    assert not clock.is_comparing()

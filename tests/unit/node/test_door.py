@@ -31,6 +31,7 @@ class Town:
 
     leaves: dict[bytes, bytes] = field(default_factory=dict)
     now_us: int = START_US
+    running_us: int = 0
 
     def get(self, key: bytes) -> bytes | None:
         return self.leaves.get(key)
@@ -41,7 +42,8 @@ class Town:
     def door(self) -> Door:
         chain: Any = self
         rates = Rates(lambda: self.now_us / 1e6)
-        return Door(chain, bytes(32), "utility-1", "utility", Clock(lambda: self.now_us), rates)
+        clock = Clock(lambda: self.now_us, lambda: self.running_us)
+        return Door(chain, bytes(32), "utility-1", "utility", clock, rates)
 
     def put(self, **changes: Any) -> IdentityRecord:
         record = replace(IdentityRecord(NAME, signer(NAME).key.public_key, Role.DEVICE), **changes)
@@ -92,6 +94,8 @@ def test_a_refusal_over_time_says_by_which_clock(town: Town):
     token = make_token(key, NAME, bytes(32), "utility-1", METHOD, made_us)
     calling = METHOD, Audience.JUDGED, [(METADATA_KEY, token)]
     town.now_us = made_us + 90_000_000
+    assert refused(door.enter, *calling).code is Code.TIME_UNCERTAIN
+    town.running_us = 10_000_000
     error = refused(door.enter, *calling)
     assert (error.code, error.detail) == (
         Code.TOKEN_EXPIRED,

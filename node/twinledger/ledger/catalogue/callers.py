@@ -1,6 +1,6 @@
 """The catalogue's part on why a caller is not let in."""
 
-from twinledger.ledger.catalogue.entry import FULL, UNKNOWN_CALLER, Entry
+from twinledger.ledger.catalogue.entry import DOWN, FULL, UNKNOWN_CALLER, Entry
 from twinledger.ledger.codes import Code
 
 CALLERS: dict[Code, Entry] = {
@@ -20,6 +20,12 @@ CALLERS: dict[Code, Entry] = {
         "Make it anew, to live for at most a minute. If it is new, a clock is wrong: this machine's"
         " when several nodes say so, else that node's.",
         UNKNOWN_CALLER,
+    ),
+    Code.TIME_UNCERTAIN: Entry(
+        "This node is still comparing its clock with the others', and cannot accept the token yet",
+        "Try again in some seconds, or ask another node.",
+        DOWN,
+        waiting_helps=True,
     ),
     Code.RATE_LIMITED: Entry(
         "This identity calls more often than the consortium allows",

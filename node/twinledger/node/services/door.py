@@ -45,8 +45,8 @@ class Door:
         """Return who makes a call, or why it is refused.
 
         Raises:
-            LedgerError: TOKEN_MISSING, TOKEN_REFUSED, TOKEN_EXPIRED, IDENTITY_REVOKED,
-                IDENTITY_NOT_VALID, ACCESS_DENIED or RATE_LIMITED.
+            LedgerError: TOKEN_MISSING, TOKEN_REFUSED, TOKEN_EXPIRED, TIME_UNCERTAIN,
+                IDENTITY_REVOKED, IDENTITY_NOT_VALID, ACCESS_DENIED or RATE_LIMITED.
         """
         record = self._authenticate(_token_in(metadata), method)
         require_audience(audience, record, self.member)
@@ -74,7 +74,7 @@ class Door:
         known = self._checked.get(raw)
         token = known[0] if known else ReadToken.parse(raw)
         token.check(self.chain_id, self._names(), method)
-        token.check_time(self.clock.now_us(), self.clock.source)
+        self._check_time(token)
         record = find_identity(self.chain, token.identity)
         if record is None:
             raise LedgerError(Code.TOKEN_REFUSED, "nobody known has signed it")
@@ -83,6 +83,14 @@ class Door:
             self._keep(raw, token, record.public_key)
         self._check_standing(record)
         return record
+
+    def _check_time(self, token: ReadToken) -> None:
+        try:
+            token.check_time(self.clock.now_us(), self.clock.source)
+        except LedgerError as error:
+            if self.clock.is_comparing() and len(self.consortium().peers) > 1:
+                raise LedgerError(Code.TIME_UNCERTAIN, error.detail) from error
+            raise
 
     def _check_standing(self, record: IdentityRecord) -> None:
         if record.revoked:
