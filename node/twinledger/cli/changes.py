@@ -194,7 +194,7 @@ def propose(change: Change, as_json: bool, connection: Connection) -> None:
             click.echo(f"Warning: {warning}", err=True)
         return await ledger.submit(propose_operation(planned.ground, planned.change))
 
-    receipt = connection.run(work)
+    receipt = connection.run_up_to_date(work)
     if as_json:
         print_json(receipt_json(receipt))
     else:

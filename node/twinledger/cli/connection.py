@@ -110,6 +110,19 @@ class Connection:
 
         return asyncio.run(connected())
 
+    def run_up_to_date(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
+        """Like `run`, with reads that see all that any client was told before.
+
+        For a command that makes a transaction of what it reads: its node may be a moment behind
+        the one that served the previous command. It takes a leader, as the transaction does.
+        """
+
+        async def up_to_date(ledger: Ledger) -> Result:
+            await ledger.linearize()
+            return await work(ledger)
+
+        return self.run(up_to_date)
+
     def _own_node(self) -> list[str]:
         """The option that begins with the caller's own member's node, unless one was named.
 

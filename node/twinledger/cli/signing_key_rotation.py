@@ -68,7 +68,7 @@ def rotate_signing(
         right.allow(made[WITNESS].public_key)
     before = {WITNESS: record.witness_key, LOG: record.log_key}
     try:
-        height = connection.run(lambda ledger: _record(ledger, settings.node.id, made))
+        height = connection.run_up_to_date(lambda ledger: _record(ledger, settings.node.id, made))
     except OutcomeUnknown:
         raise  # the record may name the new keys by now, or later
     except LedgerError:

@@ -78,7 +78,7 @@ def vote(number: int, approve: bool, as_json: bool, connection: Connection) -> N
             await check_removal(ledger, now.plan(proposal.change))
         return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
 
-    _tell(connection.run(work), as_json)
+    _tell(connection.run_up_to_date(work), as_json)
 
 
 @click.command(cls=ExampledCommand, example="twinledger consortium withdraw 1 --devnet D")
@@ -147,7 +147,7 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
         )
         return await ledger.submit(operations.replace_node(node_id, file.raw, endorsement))
 
-    receipt = connection.run(work)
+    receipt = connection.run_up_to_date(work)
     if as_json:
         print_json(receipt_json(receipt))
     else:

@@ -75,16 +75,12 @@ async def agreed(
                 return alike
             # One node may have made that height up: then the others have it given up.
             with suppress(LedgerError):
-                await session.read(_nothing, deadline.remaining)
+                await session.await_seen(deadline.remaining)
         if deadline.remaining <= _PAUSE_SECONDS:
             who = ", ".join(alike.nodes) if alike else "none"
             said = f"{least} of {members} must, and these do: {who}"
             raise LedgerError(Code.NOT_AGREED, said)
         await asyncio.sleep(_PAUSE_SECONDS)
-
-
-async def _nothing(_node: Node, _seconds: float) -> None:
-    """Asked of a node, it only has the node catch up with what the client has seen."""
 
 
 async def ask_all(

@@ -108,6 +108,10 @@ class Session:
 
         return await self.ask(attempt, timeout_seconds)
 
+    async def await_seen(self, timeout_seconds: float | None) -> None:
+        """Waits until the node that is asked first has executed everything this client has seen."""
+        await self.ask(lambda node, left: self._catch_up(node, Deadline(left)), timeout_seconds)
+
     async def _catch_up(self, node: Node, deadline: Deadline) -> None:
         # The last question has as long as the first: a slow link is no lost connection.
         patience = Deadline(min(deadline.remaining, _CATCH_UP_SECONDS))

@@ -298,7 +298,9 @@ class VerifiedReads:
             return found
         standing = await self._light.fresh(0, timeout_seconds, seen=False)
         if self._session.seen.height >= standing.size:
-            # What this client has written since may be certified by now, or not for long.
+            # What this client has seen since may be certified by now, or not for long. Only a node
+            # that has executed it can tell.
+            await self._session.await_seen(timeout_seconds)
             standing = await self._light.fresh(0, timeout_seconds, seen=False, anew=True)
         if self.uncertified_height < standing.size:
             return None
