@@ -14,7 +14,7 @@ DAY = [
     Step(Kind.KILL, which=1, amount=0),
     Step(Kind.VOTE, which=0, amount=0),
     Step(Kind.START, which=0, amount=0),
-    Step(Kind.ROTATE, which=2, amount=0),
+    Step(Kind.ROTATE, which=2, amount=1),
     Step(Kind.PAUSE, which=0, amount=10),
     Step(Kind.JOIN, which=0, amount=0),
     Step(Kind.CLOCK, which=0, amount=0),

@@ -343,7 +343,7 @@ class SimulatedWorld:
         raise AssertionError(f"proposal {number} did not pass")
 
     def _rotate(self, step: Step) -> None:
-        site, what = self._pick(self.up, step), step.amount % 4
+        site, what = self._pick(self.up, step), step.amount % 6
         profile = self.profile(site.member)
         config = ("--config", site.folder / "node.toml", "--profile", profile)
         if what == 0:
@@ -352,7 +352,7 @@ class SimulatedWorld:
             self.command("identity", "rotate", name, "--out", new, "--profile", profile)
             new.replace(self.key(site.member))
             return
-        words = ((), ("--witness",), ("--log",))[what - 1]
+        words = ((), ("--witness",), ("--log",), ("--drop-old",), ("--renew",))[what - 1]
         if words == ("--witness",) and not site.signs:
             return
         self.command("node", "rotate-key", *config, *words)
@@ -453,7 +453,7 @@ class SimulatedWorld:
         self._read_on()
         for site in self.up:
             try:
-                self.run(self._write_and_read(site))
+                self.run(self.write_and_read(site))
             except LedgerError as error:
                 raise AssertionError(f"a new client of {site.node_id}: {error}") from error
         self._certified()
@@ -462,7 +462,7 @@ class SimulatedWorld:
     def _certified(self) -> None:
         self.until(self._agree, "all nodes agree on one head and have it certified")
 
-    async def _write_and_read(self, site: Site) -> None:
+    async def write_and_read(self, site: Site) -> None:
         """Write and read through one node, as a client that only has a profile."""
         admin = Identity.load(self.key(site.member))
         to_one: dict[str, Any] = {"identity": admin, "timeout_seconds": WITHIN_S, "discover": False}

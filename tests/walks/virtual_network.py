@@ -192,9 +192,9 @@ class Line:
 
     under_way: "deque[Callable[[], Any]]" = field(default_factory=deque)
 
-    def send(self, arrive: Callable[..., Any], *args: Any) -> None:
+    def send(self, arrive: Callable[..., Any], *args: Any, later_s: float = 0.0) -> None:
         self.under_way.append(partial(arrive, *args))
-        asyncio.get_running_loop().call_later(DELAY_S, self._arrive)
+        asyncio.get_running_loop().call_later(DELAY_S + later_s, self._arrive)
 
     def _arrive(self) -> None:
         self.under_way.popleft()()
@@ -250,7 +250,9 @@ class Call:
         self._to_server(self.serialize(request) if self.serialize else request)
 
     def _to_server(self, item: Any) -> None:
-        self.up.send(self.requests.put_nowait, item)
+        to_peer = self.server.machine if self.server and self.channel.machine else None
+        later_s = self.channel.network.peer_delays_s.get(to_peer, 0.0)
+        self.up.send(self.requests.put_nowait, item, later_s=later_s)
 
     async def write(self, request: Any) -> None:
         await self._connected.wait()
@@ -413,6 +415,8 @@ class Network:
     listening: dict[str, Server] = field(default_factory=dict)
     servers: set[Server] = field(default_factory=set)
     """All that run: one whose port another has taken over goes on answering."""
+    peer_delays_s: dict[Machine | None, float] = field(default_factory=dict)
+    """How much longer the messages of other nodes take to reach a machine."""
     numbers: Iterator[int] = field(default_factory=lambda: itertools.count(40_000))
 
     def forget(self, server: Server) -> None:

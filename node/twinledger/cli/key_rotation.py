@@ -18,7 +18,12 @@ from twinledger.devnet.layout import profile_path
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose
 from twinledger.node.configuration import Configuration
-from twinledger.node.node_keys import add_transport, forget_transports, transport_files
+from twinledger.node.node_keys import (
+    add_transport,
+    forget_transports,
+    public_transports,
+    transport_files,
+)
 
 _SHOWN_SECONDS: Final = 30.0
 _POLL_SECONDS: Final = 0.1
@@ -63,14 +68,15 @@ def rotate(
     passphrase = usual_passphrase(folder)
     record = record_of(connection, node_id)
     before = [der for der, _ in record.certificates]
+    held = public_transports(folder)
     certificate = add_transport(folder, owner(settings), passphrase)
     changes = _changes(node_id, before, certificate, _until(valid_days), drop_old=drop_old)
-    height = _submit(connection, changes, folder, before)
+    height = _submit(connection, changes, folder, held)
     kept = [certificate] if drop_old else [*before[-1:], certificate]
-    shown = _await_shown(settings, certificate)
+    # At once: a node that has not heard of the block yet would sign its votes with a dropped key.
     forget_transports(folder, kept)
     _note(connection, node_id, kept, height)
-    return Rotation(certificate, height, shown)
+    return Rotation(certificate, height, _await_shown(settings, certificate))
 
 
 def renew(settings: Configuration, connection: Connection, *, valid_days: int) -> Rotation:
@@ -116,7 +122,7 @@ def record_of(connection: Connection, node_id: str) -> NodeRecord:
                     return node
         raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the ledger does not have it")
 
-    return connection.run(work)
+    return connection.run_up_to_date(work)
 
 
 def _changes(
@@ -132,14 +138,14 @@ def _changes(
 
 
 def _submit(
-    connection: Connection, changes: list[Operation], folder: Path, before: Sequence[bytes]
+    connection: Connection, changes: list[Operation], folder: Path, held: Sequence[bytes]
 ) -> int:
     try:
         return connection.run(lambda ledger: send(ledger, changes))
     except OutcomeUnknown:
         raise  # the record may name the new key by now, or later
     except LedgerError:
-        forget_transports(folder, before)
+        forget_transports(folder, held)
         raise
 
 

@@ -254,7 +254,7 @@ def _transport(foundation: Foundation) -> Transport:
 def diallings(foundation: Foundation) -> list[tuple[NodeId, Dialling]]:
     """How every other node is dialled now."""
     elsewhere, records = foundation.configuration.peers.root, foundation.records
-    own = tuple(records.shown(foundation.held.held))
+    own = tuple(records.shown_to_peers(foundation.held.held))
 
     def dialling(node: Node) -> Dialling:
         address = elsewhere.get(node.node_id, node.peer_address)

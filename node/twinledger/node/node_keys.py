@@ -21,6 +21,7 @@ from twinledger.client.key_files import (
     read_public,
     read_signing_key,
     stored_signing_key,
+    unusable,
     write_key,
 )
 from twinledger.consensus import NodeId
@@ -288,29 +289,42 @@ def forget_transports(folder: Path, keep: Iterable[bytes]) -> list[Path]:
 
 
 class HeldTransports:
-    """The transport keys that a running node holds."""
+    """The transport keys that a running node holds: those in its folder, as after a restart.
+
+    It cannot wait for its record to name a new one. The others may execute that block first, and
+    refuse the old certificate before they have told this node of it.
+    """
 
     def __init__(self, folder: Path, ask: AskPassphrase, held: Iterable[Credential]) -> None:
         """`held` were read at start; `ask` opens those that come later."""
         self._folder, self._ask = folder, ask
+        self._read: list[tuple[Path, int, int]] | None = None
         self.held = tuple(held)
 
-    async def look(self, record: Node | None) -> bool:
-        """Reads the folder again when the record names a certificate that is not held.
-
-        Returns:
-            Whether anything was found that is new.
+    async def look(self) -> bool:
+        """Reads the folder again if its files have changed; returns whether the keys have.
 
         Raises:
-            LedgerError: a file cannot be used; what is held stays.
+            LedgerError: a file cannot be used; what is held stays until the files change again.
         """
-        known = {each.certificate for each in self.held}
-        if record is None or all(each.der in known for each in record.certificates):
-            return False
+        before = self.held
         # In a thread: to open a sealed key takes as long as it should.
-        found = await asyncio.to_thread(_read_transports, self._folder, self._ask)
-        self.held, before = found, self.held
-        return found != before
+        self.held = await asyncio.to_thread(self._current)
+        return self.held != before
+
+    def _current(self) -> tuple[Credential, ...]:
+        try:
+            stats = [(path, path.stat()) for path in transport_files(self._folder)]
+        except OSError as error:
+            reported, self._read = self._read == [], []
+            if reported:
+                return self.held
+            raise unusable(self._folder, error.strerror or str(error)) from error
+        files = [(path, stat.st_size, stat.st_ctime_ns) for path, stat in stats]
+        unchanged, self._read = files == self._read, files
+        if unchanged or public_transports(self._folder) == [e.certificate for e in self.held]:
+            return self.held
+        return _read_transports(self._folder, self._ask)
 
 
 def _new_transport(name: str) -> Credential:

@@ -159,6 +159,11 @@ class NodeRecords:
         known.sort(key=lambda each: order.index(each.certificate), reverse=True)
         return known or list(held)
 
+    def shown_to_peers(self, held: Sequence[Credential]) -> list[Credential]:
+        """Return `shown`, then the others that are held: a peer may have a newer record."""
+        recorded = self.shown(held)
+        return [*recorded, *(each for each in held if each not in recorded)]
+
     def _look_again(self) -> None:
         nodes, shut_out = self._current(), self._closed()
         if (nodes, shut_out) == (self.nodes, self.shut_out):

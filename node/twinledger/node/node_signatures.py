@@ -40,11 +40,17 @@ class NodeSignatures:
         return sign_with(self.records.shown(self.held())[-1], self.chain_id, statement)
 
     def verify(self, node: NodeId, statement: bytes, signature: bytes) -> bool:
-        """Whether a node signed this with a key of its record."""
+        """Whether a node signed this with a key of its record; this node, with one that it shows.
+
+        Its own record may be behind its keys, and its own vote be needed for the leader that will
+        bring it the block.
+        """
         record = self.records.nodes.get(node)
-        certificates = record.certificates if record else ()
+        certificates = {each.der for each in record.certificates} if record else set()
+        if record and node == self.records.own_id:
+            certificates |= {each.certificate for each in self.records.shown(self.held())}
         signed = _DOMAIN + self.chain_id + statement
-        return any(_verifies(each.der, signature, signed) for each in certificates)
+        return any(_verifies(each, signature, signed) for each in certificates)
 
     def owner(self, node: NodeId) -> str:
         """Return the member whose node it is."""

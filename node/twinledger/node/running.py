@@ -5,6 +5,7 @@ import importlib
 import itertools
 import logging
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
@@ -26,6 +27,7 @@ from twinledger.node.validity import ValidityWatch
 from twinledger.storage import DataFolder, OutOfFiles
 
 _HOUSEKEEPING_S: Final = 0.2
+_LOOK_FOR_KEYS_S: Final = 1.0
 _SAVE_MEMORY_EVERY: Final = 25
 """Beats of housekeeping, five seconds: the memory of peers helps against operators, not crashes."""
 
@@ -195,18 +197,22 @@ class Node:
         self.parts.replica.transport.follow(diallings(self.foundation))
 
     async def _keep_ways(self) -> None:
-        """Show a new certificate of this node's as soon as its record names it."""
-        held, records = self.foundation.held, self.foundation.records
+        """Use the transport keys of the folder, as they and the records change."""
         while True:
-            await self._ways_changed.wait()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_LOOK_FOR_KEYS_S):
+                    await self._ways_changed.wait()
+            changed = self._ways_changed.is_set()
             self._ways_changed.clear()
             try:
-                if await held.look(records.own):
+                if await self.foundation.held.look():
+                    changed = True
                     self.parts.replica.transport.follow(diallings(self.foundation))
             except LedgerError as error:
                 logger.warning("a transport key is unusable", extra={"reason": str(error)})
             # Only now: the ports would need another server for the new key.
-            self.ports.credentials_changed()
+            if changed:
+                self.ports.credentials_changed()
 
     async def _executed(self, execution: Execution) -> None:
         height = execution.header.height

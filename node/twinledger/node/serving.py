@@ -214,7 +214,7 @@ class Ports:
 
     def _peer_tls(self) -> Tls | None:
         records = self._foundation.records
-        own = records.shown(self._foundation.held.held)
+        own = records.shown_to_peers(self._foundation.held.held)
         return None if records.insecure else Tls.of(own, records.roots())
 
     def executed(self, written: Collection[bytes]) -> None:

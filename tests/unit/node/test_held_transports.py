@@ -96,20 +96,25 @@ def test_a_folder_without_any_key_says_which_is_missed(tmp_path, keys):
     assert "transport.key" in refused.value.detail
 
 
-def test_the_folder_is_read_again_only_for_a_certificate_that_is_not_held(tmp_path, keys):
+def test_the_keys_that_are_held_are_those_of_the_folder(tmp_path, keys):
     held = HeldTransports(tmp_path, unsealed, keys.transports)
+    assert not asyncio.run(held.look())
     added = add_transport(tmp_path, NAME)
-    first = keys.transports[0].certificate
+    assert asyncio.run(held.look())
+    assert {each.certificate for each in held.held} == {keys.transports[0].certificate, added}
+    assert not asyncio.run(held.look())
+    forget_transports(tmp_path, [added])
+    assert asyncio.run(held.look())
+    assert [each.certificate for each in held.held] == [added]
 
-    async def look(node: Node | None) -> bool:
-        return await held.look(node)
 
-    assert not asyncio.run(look(record(first)))
-    assert not asyncio.run(look(None))
+def test_a_folder_without_keys_is_reported_once_and_leaves_what_is_held(tmp_path, keys):
+    held = HeldTransports(tmp_path, unsealed, keys.transports)
+    forget_transports(tmp_path, [])
+    with pytest.raises(LedgerError, match="No such file"):
+        asyncio.run(held.look())
+    assert not asyncio.run(held.look())
     assert held.held == keys.transports
-    assert asyncio.run(look(record(first, added)))
-    assert {each.certificate for each in held.held} == {first, added}
-    assert not asyncio.run(look(record(first, added, b"held by nobody")))
 
 
 def test_a_key_that_cannot_be_read_leaves_what_is_held(tmp_path, keys):
@@ -117,5 +122,6 @@ def test_a_key_that_cannot_be_read_leaves_what_is_held(tmp_path, keys):
     (tmp_path / "transport.bad.key").write_text("{}")
     (tmp_path / "transport.bad.key").chmod(0o600)
     with pytest.raises(LedgerError):
-        asyncio.run(held.look(record(b"new")))
+        asyncio.run(held.look())
+    assert not asyncio.run(held.look())
     assert held.held == keys.transports
