@@ -12,6 +12,8 @@ majority put back together.
 """
 
 import json
+import math
+import time
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Final, Self
@@ -22,6 +24,8 @@ from twinledger.storage.durable_file import write_durably
 from twinledger.storage.failure import OutOfFiles
 
 _FORMAT: Final = 1
+OVERTAKEN_S: Final = 5.0
+"""A greeting may arrive so long after what its node said later, on another connection."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +50,7 @@ class PeerMemory:
         self._path = path
         self._shown = shown
         self._saved = dict(shown)
+        self._learned_s: dict[NodeId, float] = {}
 
     @classmethod
     def open(cls, path: Path) -> Self:
@@ -65,24 +70,23 @@ class PeerMemory:
         """Hold a greeting against what is remembered, and remember it, durably if it is news.
 
         Raises:
-            LedgerError: PEER_REGRESSED.
+            LedgerError: PEER_REGRESSED; CONNECTION_LOST while the greeting may only have been
+                overtaken. It is refused all the same, and the node dials again.
             StorageFailure: the disk refused.
         """
         known = self._shown.get(node, Shown(0, 0))
-        if shown.boot < known.boot:
-            raise LedgerError(
-                Code.PEER_REGRESSED, f"{node} shows boot {shown.boot}, it had shown {known.boot}"
-            )
-        if shown.height < known.height:
-            raise LedgerError(
-                Code.PEER_REGRESSED,
-                f"{node} shows height {shown.height}, it had acknowledged {known.height}",
-            )
-        _check_signed(node, shown, known)
+        try:
+            _check_no_less(node, shown, known)
+        except LedgerError as error:
+            recent = time.monotonic() - self._learned_s.get(node, -math.inf) < OVERTAKEN_S
+            if recent and shown.boot == known.boot:
+                raise LedgerError(Code.CONNECTION_LOST, f"a late greeting of {node}") from error
+            raise
         fresh = replace(shown, height=known.height)
         if shown.signed_size is None:
             fresh = replace(fresh, signed_size=known.signed_size, signed_root=known.signed_root)
-        self._shown[node] = fresh
+        if fresh != self._shown.get(node):
+            self._learn(node, fresh)
         if shown.boot > known.boot:
             try:
                 self.save()
@@ -94,7 +98,10 @@ class PeerMemory:
         """Remember that a node acknowledged a height that is committed; saved by `save`."""
         known = self._shown.get(node)
         if known is not None and height > known.height:
-            self._shown[node] = replace(known, height=height)
+            self._learn(node, replace(known, height=height))
+
+    def _learn(self, node: NodeId, shown: Shown) -> None:
+        self._shown[node], self._learned_s[node] = shown, time.monotonic()
 
     def save(self) -> None:
         """Write what is news.
@@ -110,7 +117,16 @@ class PeerMemory:
         self._saved = dict(self._shown)
 
 
-def _check_signed(node: NodeId, shown: Shown, known: Shown) -> None:
+def _check_no_less(node: NodeId, shown: Shown, known: Shown) -> None:
+    if shown.boot < known.boot:
+        raise LedgerError(
+            Code.PEER_REGRESSED, f"{node} shows boot {shown.boot}, it had shown {known.boot}"
+        )
+    if shown.height < known.height:
+        raise LedgerError(
+            Code.PEER_REGRESSED,
+            f"{node} shows height {shown.height}, it had acknowledged {known.height}",
+        )
     if shown.signed_size is None or known.signed_size is None:
         return
     if shown.signed_size < known.signed_size:

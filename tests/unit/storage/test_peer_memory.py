@@ -1,10 +1,14 @@
 """What a node has shown it must always show; losing the memory makes nothing unsafe."""
 
+import time
+from unittest.mock import patch
+
 import pytest
 
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage import PeerMemory, Shown
+from twinledger.storage.peer_memory import OVERTAKEN_S
 
 PEER = NodeId("other-1")
 
@@ -15,8 +19,10 @@ def memory(tmp_path):
 
 
 def refused(memory: PeerMemory, shown: Shown) -> bool:
+    """Whether a greeting some seconds from now counts as that of a node that lost something."""
     try:
-        memory.check(PEER, shown)
+        with patch.object(time, "monotonic", return_value=time.monotonic() + OVERTAKEN_S):
+            memory.check(PEER, shown)
     except LedgerError as error:
         return error.code is Code.PEER_REGRESSED
     return False
@@ -91,3 +97,11 @@ def test_a_node_that_may_not_sign_for_a_while_forgets_nothing(memory: PeerMemory
     memory.check(PEER, signed(7))
     memory.check(PEER, signed(None, "", boot=2))
     assert refused(memory, signed(6, boot=3))
+
+
+def test_a_greeting_that_may_have_been_overtaken_is_refused_without_an_alarm(memory) -> None:
+    with patch.object(time, "monotonic", return_value=100.0):
+        memory.check(PEER, signed(7))
+        with pytest.raises(LedgerError, match="CONNECTION_LOST"):
+            memory.check(PEER, signed(6))
+        assert refused(memory, signed(6))
