@@ -67,6 +67,11 @@ class NodeRecords:
         return self.nodes.get(self.own_id)
 
     @property
+    def known_height(self) -> int:
+        """How far the ledger had come at this node's start, by its chain, recovery or profile."""
+        return max(self._from, self._given.height if self._given else 0)
+
+    @property
     def others_later(self) -> tuple[NodeId, ...]:
         """The other nodes at the later height of which records were given; empty without any."""
         if self._given is None or self._height >= self._given.height:

@@ -246,7 +246,14 @@ def _service(file: FileDescriptor) -> ServiceDescriptor:
 
 def _door(foundation: Foundation, clock: Clock) -> Door:
     folder = foundation.folder
-    return Door(foundation.stores.chain, folder.chain_id, folder.node_id, foundation.member, clock)
+    return Door(
+        foundation.stores.chain,
+        folder.chain_id,
+        folder.node_id,
+        foundation.member,
+        clock,
+        known_height=foundation.records.known_height,
+    )
 
 
 @dataclass(frozen=True, slots=True)

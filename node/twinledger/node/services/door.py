@@ -36,6 +36,8 @@ class Door:
     """Whose node this is."""
     clock: Clock
     rates: Rates = field(default_factory=Rates)
+    known_height: int = 0
+    """A height that the ledger is known to have reached. Below it this node may not know a key."""
     _checked: "OrderedDict[bytes, tuple[ReadToken, bytes]]" = field(default_factory=OrderedDict)
     _consortium: tuple[bytes, Consortium] | None = None
 
@@ -46,7 +48,8 @@ class Door:
 
         Raises:
             LedgerError: TOKEN_MISSING, TOKEN_REFUSED, TOKEN_EXPIRED, TIME_UNCERTAIN,
-                IDENTITY_REVOKED, IDENTITY_NOT_VALID, ACCESS_DENIED or RATE_LIMITED.
+                IDENTITY_REVOKED, IDENTITY_NOT_VALID, ACCESS_DENIED, RATE_LIMITED or
+                HEIGHT_NOT_REACHED.
         """
         record = self._authenticate(_token_in(metadata), method)
         require_audience(audience, record, self.member)
@@ -77,12 +80,21 @@ class Door:
         self._check_time(token)
         record = find_identity(self.chain, token.identity)
         if record is None:
-            raise LedgerError(Code.TOKEN_REFUSED, "nobody known has signed it")
+            raise self._unknown_signer()
         if known is None or known[1] != record.public_key:
-            token.check_signature(record.public_key)
+            try:
+                token.check_signature(record.public_key)
+            except LedgerError:
+                raise self._unknown_signer() from None
             self._keep(raw, token, record.public_key)
         self._check_standing(record)
         return record
+
+    def _unknown_signer(self) -> LedgerError:
+        if self.known_height and (self.chain.applied_height or 0) < self.known_height:
+            detail = "it still fetches the chain, and does not know who signed the token"
+            return LedgerError(Code.HEIGHT_NOT_REACHED, detail)
+        return LedgerError(Code.TOKEN_REFUSED, "nobody known has signed it")
 
     def _check_time(self, token: ReadToken) -> None:
         try:
