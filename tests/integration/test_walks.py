@@ -5,10 +5,11 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import SEED_LINE
-from tests.walks.real import described, real_world, tally
-from tests.walks.walk import Kind, Step, draw, walk
+from tests.walks.real import BEGIN, real_world, temporary_world
+from tests.walks.walk import Kind, Step, draw, shortest, tally, walk
 
-LENGTH = 30
+TRIES = 6
+"""To shorten a walk that failed: each takes minutes."""
 DAY = [
     Step(Kind.CLOCK, which=0, amount=2),
     Step(Kind.KILL, which=1, amount=0),
@@ -24,8 +25,8 @@ DAY = [
 
 def test_a_day_of_ordinary_operations_disturbs_nobody(tmp_path: Path) -> None:
     walked = walk(lambda: real_world(tmp_path), DAY)
-    assert walked.failure is None, described(walked)
-    assert sum(walked.counts.values()) == len(DAY)
+    assert walked.failure is None, f"{BEGIN}{walked}"
+    assert list(walked.steps) == DAY
 
 
 @pytest.mark.full
@@ -34,7 +35,7 @@ def test_a_day_of_ordinary_operations_disturbs_nobody(tmp_path: Path) -> None:
 def test_no_sequence_of_operations_keeps_anybody_from_being_served(
     tmp_path: Path, record_property, seed: int
 ) -> None:
-    """`python -m tests.walks.real SEED` finds the shortest failing part of a walk."""
-    walked = walk(lambda: real_world(tmp_path), draw(seed, LENGTH))
-    record_property(SEED_LINE, f"walk {seed}: {tally(walked)}")
-    assert walked.failure is None, described(walked)
+    """`python -m tests.walks.real SEED` shortens a failing walk for as long as it takes."""
+    walked = walk(lambda: real_world(tmp_path), draw(seed))
+    record_property(SEED_LINE, f"walk {seed}: {tally(walked.steps)}")
+    assert walked.failure is None, f"{BEGIN}{shortest(temporary_world, walked, TRIES)}"

@@ -1,6 +1,6 @@
 """A consortium of real processes, and what its operators type.
 
-`python -m tests.walks.real SEED [LENGTH]` prints the shortest failing part of a seed's walk.
+`python -m tests.walks.real SEED` prints the shortest failing part of a seed's walk.
 
 Every step is carried out by the commands that the documentation names, and returned as them. They
 are typed in the folder that holds the devnet `D`. Only three things have no command of their own:
@@ -27,7 +27,7 @@ from tests.integration import shifted_clock
 from tests.integration.commands import answer
 from tests.integration.single_node import free_address
 from tests.walks.real_checks import Users, wait_until_out
-from tests.walks.walk import Kind, Step, Walked, draw, shortest
+from tests.walks.walk import Kind, Step, draw, shortest, walk
 from twinledger.consortium.rules import default_quorum
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import NodeEntry, profile_path
@@ -83,16 +83,6 @@ class Machine:
     def certifies(self) -> bool:
         """Whether the others can count on its signature."""
         return self.signs and self.state is State.UP
-
-
-def tally(walked: Walked) -> str:
-    """How many of which operation were carried out."""
-    return ", ".join(f"{number} {kind}" for kind, number in walked.counts.items())
-
-
-def described(walked: Walked) -> str:
-    """What a person types to see a walk fail, and how it does."""
-    return "\n".join([BEGIN, *walked.commands, f"\n{walked.failure}"])
 
 
 @contextmanager
@@ -246,13 +236,8 @@ class RealWorld:
         self._refresh()
         return new
 
-    def _recover(self, which: int, amount: int) -> None:
-        """All nodes but one burn, and the members go on with fresh ones.
-
-        Seldom: everything that led here has less to do with what comes after it.
-        """
-        if amount % 3:
-            return
+    def _recover(self, which: int, _amount: int) -> None:
+        """All nodes but one burn, and the members go on with fresh ones."""
         survivor = _pick(self._of(State.UP), which)
         for machine in self._machines:
             if machine is not survivor and machine.state is not State.OFF:
@@ -530,12 +515,11 @@ def _new_entry(member: str, name: str) -> NodeEntry:
 
 
 @contextmanager
-def _temporary_world() -> Iterator[RealWorld]:
+def temporary_world() -> Iterator[RealWorld]:
+    """A consortium in a folder that is deleted afterwards."""
     with TemporaryDirectory() as folder, real_world(Path(folder)) as world:
         yield world
 
 
 if __name__ == "__main__":
-    seed, length = (*map(int, sys.argv[1:]), 30)[:2]
-    found = shortest(_temporary_world, draw(seed, length))
-    print(described(found) if found.failure else f"Nothing fails: {tally(found)}")
+    print(BEGIN, shortest(temporary_world, walk(temporary_world, draw(int(sys.argv[1])))))

@@ -24,14 +24,14 @@ TWIN: Final = "pump"
 
 
 class Users:
-    """Clients who write, read, and keep their proofs."""
+    """Clients who write, read, and have their old transactions proven."""
 
     def __init__(self, folder: Path) -> None:
         """`folder` is where the client that comes back keeps its profile and its head."""
         self._returning = folder / "returning.toml"
         self._first_head = folder / "first.head"
         self._written = 0
-        self._proofs: list[bytes] = []
+        self._transactions: list[bytes] = []
 
     def check(self, up: Layout, recorded: Sequence[NodeEntry], wrong: Collection[str]) -> None:
         """Raise AssertionError unless the nodes that are up serve everybody.
@@ -55,24 +55,23 @@ class Users:
                 await ledger.submit(created, allowed, certified=True, timeout_seconds=WITHIN_S)
         kept = await asyncio.gather(*(self._write(up, node) for node in up.nodes))
         self._written += len(up.nodes)
-        self._proofs += kept
+        self._transactions += kept
         await _settled(up)
         await asyncio.gather(*(self._read(up, node) for node in up.nodes))
-        for raw in self._proofs:
-            verify(raw, up.chain_id)
         await self._come_back(up)
 
     async def _write(self, up: Layout, node: NodeEntry) -> bytes:
-        """Write through one node as a new client; return the proof."""
+        """Write through one node as a new client; return the transaction's id."""
         async with _client(up, node) as ledger:
             change = op.update_twin(TWIN, [op.increment_property("count", 1)])
             receipt = await ledger.submit(change, certified=True, timeout_seconds=WITHIN_S)
-            question = proofs.transaction(receipt.transaction_id)
-            return (await ledger.prove(question, timeout_seconds=WITHIN_S)).raw
+            return receipt.transaction_id
 
     async def _read(self, up: Layout, node: NodeEntry) -> None:
         async with _client(up, node) as ledger:
             await self._expect_all(ledger, node.name)
+            for each in (self._transactions[0], self._transactions[-1]):
+                verify((await ledger.prove(proofs.transaction(each))).raw, up.chain_id)
 
     async def _expect_all(self, ledger: Ledger, where: str) -> None:
         (count,) = (each.value for each in (await ledger.twins.get(TWIN)).properties)

@@ -5,16 +5,24 @@ in for them.
 """
 
 import asyncio
+import gc
 import json
 import logging
+import os
 import random
 import shlex
 import shutil
 import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, contextmanager
-from contextvars import copy_context
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    AsyncExitStack,
+    ExitStack,
+    contextmanager,
+)
+from contextvars import Context, copy_context
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
@@ -24,32 +32,37 @@ from unittest.mock import patch
 import nacl.bindings
 from click.testing import CliRunner
 
-from tests.walks.virtual_network import Network, virtual_network
+from tests.walks.virtual_network import DELAY_S, Network, virtual_network
 from tests.walks.virtual_time import ON, REAL_MONOTONIC, Machine, VirtualLoop, virtual_time
 from tests.walks.walk import Kind, Step
 from twinledger.cli import key_rotation, signing_key_rotation
 from twinledger.cli.verbs import root
-from twinledger.client import Identity, Profile, connect, proofs
+from twinledger.client import Identity, Ledger, Profile, connect, proofs
 from twinledger.client import operations as op
+from twinledger.client.access_operations import put_rule, rule
 from twinledger.client.proofs import TrustedHead
-from twinledger.consensus import NodeId
+from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.join_file import JoinFile
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.rules import default_quorum
 from twinledger.devnet import creation
+from twinledger.ledger.access import Permission
 from twinledger.ledger.errors import LedgerError
 from twinledger.node import preparation
+from twinledger.node.clock import WRONG_US
+from twinledger.node.clock_watch import clock_warnings
 from twinledger.node.configuration import ConsensusSection, load
 from twinledger.node.leader_watch import LeaderWatch
 from twinledger.node.pool import Pool
 from twinledger.node.running import Node
 from twinledger.node.services.rates import Rates
 from twinledger.node.services.shares import Shares
+from twinledger.proofs import standing, verify
 from twinledger.storage import DataFolder
 
 FOUNDERS: Final = 4
-MEMBERS_MAX: Final = 7
+NEWCOMERS_MAX: Final = 2
 MEMBERS_MIN: Final = 4
 WITHIN_S: Final = 120.0
 """Of virtual time, for anything that takes other nodes."""
@@ -61,7 +74,7 @@ _MINUTE_S: Final = 60.0
 _DAY_S: Final = 86_400.0
 _PAUSES_S: Final = (5.0, 30.0, _MINUTE_S, 3_600.0, _DAY_S, 14 * _DAY_S, 800 * _DAY_S)
 """The last is longer than certificates count."""
-_AHEAD_S: Final = (2.0, 15.0, _MINUTE_S, 3_600.0, _DAY_S, 365 * _DAY_S)
+_AHEAD_S: Final = (1.5, 15.0, _MINUTE_S, 3_600.0, _DAY_S, 365 * _DAY_S)
 _RULES: Final = {
     "max_clock_lead_us": (10_000_000, 5_000_000, 20_000_000),
     "max_lifetime_us": (3_600_000_000, 600_000_000, 7_200_000_000),
@@ -106,10 +119,21 @@ class Site:
     def up(self) -> bool:
         return self.running is not None
 
-    async def run(self, peers: Profile | None) -> None:
+    def context(self) -> Context:
+        """Return a context in which code runs on this machine, by its clock."""
+        context = copy_context()
+        context.run(ON.set, self.machine)
+        return context
+
+    def wrong_clocks(self) -> set[str]:
+        """Return the nodes whose clocks this one warns of."""
+        assert self.node is not None
+        return {node or self.node_id for node in clock_warnings(self.node.parts.replica.clock)}
+
+    async def run(self, peers: Profile | None, tick_ms: int) -> None:
         """Run the node as its process does. One that is killed closes nothing in order."""
         settings = load(self.folder / "node.toml")
-        settings = settings.model_copy(update={"consensus": ConsensusSection(tick_ms=_TICK_MS)})
+        settings = settings.model_copy(update={"consensus": ConsensusSection(tick_ms=tick_ms)})
         with DataFolder.open(settings.node.data_dir, min_free_bytes=1) as folder:
             again = True
             while again:
@@ -130,13 +154,16 @@ class SimulatedWorld:
     loop: VirtualLoop
     network: Network
     errors: Errors
+    members_max: int
+    tick_ms: int
     sites: dict[str, Site] = field(default_factory=dict)
     _typed: list[str] = field(default_factory=list)
     """What the present step has done so far."""
     _heads: list[TrustedHead] = field(default_factory=list)
     """Verified after earlier steps."""
     _made: int = 0
-    _written: int = 0
+    _written: list[bytes] = field(default_factory=list)
+    """The ids of the transactions that counted one up."""
     _rules: dict[str, int] = field(default_factory=lambda: {n: v[0] for n, v in _RULES.items()})
 
     # What operators do.
@@ -177,10 +204,8 @@ class SimulatedWorld:
 
     def start(self, site: Site, peers: Profile | None = None) -> None:
         self._note(f"{site.node_id} starts")
-        context = copy_context()
-        context.run(ON.set, site.machine)
         site.stop = asyncio.Event()
-        site.running = self.loop.create_task(site.run(peers), context=context)
+        site.running = self.loop.create_task(site.run(peers, self.tick_ms), context=site.context())
 
     def end(self, site: Site, *, killed: bool) -> None:
         """Have a node's process end."""
@@ -222,6 +247,14 @@ class SimulatedWorld:
         return [site for site in self.sites.values() if site.up]
 
     @property
+    def leader(self) -> Site:
+        return next(site for site in self.up if site.node and site.node.parts.replica.leads)
+
+    @property
+    def follower(self) -> Site:
+        return next(site for site in self.up if site is not self.leader)
+
+    @property
     def down(self) -> list[Site]:
         return [site for site in self.sites.values() if not site.up]
 
@@ -244,7 +277,7 @@ class SimulatedWorld:
         return "\n".join(self._typed)
 
     def _join(self, step: Step) -> None:
-        if len(self.sites) >= MEMBERS_MAX or self.spare < 1:
+        if len(self.sites) >= self.members_max or self.spare < 1:
             return
         self._made += 1
         member = f"company{self._made}"
@@ -361,13 +394,27 @@ class SimulatedWorld:
         name = list(_RULES)[step.which % len(_RULES)]
         others = [value for value in _RULES[name] if value != self._rules[name]]
         self._rules[name] = others[step.amount % len(others)]
+        # Now and then so many nodes are off that the others order, but certify nothing.
+        off = [site for site in self.up if site.signs][: self.spare + 1]
+        if step.amount % 3 or 2 * (len(self.up) - len(off)) <= len(self.sites):
+            off = []
+        for site in off:
+            self.end(site, killed=True)
         self._decide("rules", f"{name}={self._rules[name]}")
+        for site in off:
+            self.start(site, self.trusted)
 
     def _kill(self, step: Step) -> None:
         if self.spare < 1:
             return
         site, killed = self._pick(self.up, step), step.amount % 3 > 0
-        self.end(site, killed=killed)
+        with self.connected(site, discover=True) as ledger:
+            self._note(f"a client begins a write through {site.node_id}")
+            writing = self.loop.create_task(self.write(ledger))
+            hop_s = DELAY_S + self.network.round_trip_s / 2
+            self.run(asyncio.sleep(step.amount % 7 * hop_s))
+            self.end(site, killed=killed)
+            self.run(writing)
 
     def _start(self, step: Step) -> None:
         """Start a node that is down, or one again that is up."""
@@ -449,28 +496,57 @@ class SimulatedWorld:
 
     def check(self) -> None:
         self.until(lambda: all(site.node for site in self.up), "all nodes are up")
+        self._read_on()  # while some may still be behind
         self._certified()
-        self._read_on()
         for site in self.up:
             try:
                 self.run(self.write_and_read(site))
             except LedgerError as error:
                 raise AssertionError(f"a new client of {site.node_id}: {error}") from error
         self._certified()
+        self.until(self._clocks_are_named, "all nodes name the wrong clocks, and no others")
         self._look_for_faults()
+
+    def _clocks_are_named(self) -> bool:
+        wrong = {site.node_id for site in self.up if abs(site.machine.ahead_s) * 1e6 > WRONG_US}
+        return all(site.context().run(site.wrong_clocks) == wrong for site in self.up)
 
     def _certified(self) -> None:
         self.until(self._agree, "all nodes agree on one head and have it certified")
 
+    def client(self, site: Site, *, discover: bool = False) -> AbstractAsyncContextManager[Ledger]:
+        """A client that only has a profile: of one node, or with `discover` beginning there."""
+        return connect(
+            site.address,
+            profile=self.trusted,
+            identity=Identity.load(self.key(site.member)),
+            timeout_seconds=WITHIN_S,
+            discover=discover,
+        )
+
+    @contextmanager
+    def connected(self, site: Site, *, discover: bool = False) -> Iterator[Ledger]:
+        """Keep such a client open while other things are done."""
+        stack = AsyncExitStack()
+        try:
+            yield self.run(stack.enter_async_context(self.client(site, discover=discover)))
+        finally:
+            self.run(stack.aclose())
+
+    async def write(self, ledger: Ledger, *, certified: bool = False) -> None:
+        """Count one up, on a twin that the first write makes."""
+        changes = [op.update_twin(TWIN, [op.increment_property("count", 1)])]
+        if not self._written:
+            allowed = put_rule(TWIN, rule("everyone", [Permission.READ, Permission.WRITE]))
+            changes = [op.create_twin(TWIN, [op.set_property("count", 1)]), allowed]
+        self._written.append((await ledger.submit(*changes, certified=certified)).transaction_id)
+
     async def write_and_read(self, site: Site) -> None:
-        """Write and read through one node, as a client that only has a profile."""
-        admin = Identity.load(self.key(site.member))
-        to_one: dict[str, Any] = {"identity": admin, "timeout_seconds": WITHIN_S, "discover": False}
-        async with connect(site.address, profile=self.trusted, **to_one) as ledger:
-            self._written += 1
-            await ledger.submit(op.create_twin(f"{TWIN}-{self._written}"))
-            twin = await ledger.twins.get(f"{TWIN}-{self._written}")
-            assert twin.version == 1
+        """Write through one node, and read there that no write was lost or doubled."""
+        async with self.client(site) as ledger:
+            await self.write(ledger)
+            (count,) = (each.value for each in (await ledger.twins.get(TWIN)).properties)
+            assert count == len(self._written), f"{count!r} of {len(self._written)} writes count"
 
     def _shown(self) -> dict[str, tuple[str, int, int]]:
         """Of each node that is up: its newest block, the height, and the certified one."""
@@ -487,16 +563,21 @@ class SimulatedWorld:
         return len(heads) == 1 and all(height == certified for _, height, certified in heads)
 
     def _read_on(self) -> None:
-        """Have the oldest client follow whom to trust, and be led on from a head of long ago."""
+        """Have the oldest client follow whom to trust, and an old head and write proven again."""
 
         async def read() -> None:
             identity = Identity.load(self.key(self._caller()))
             to_any: dict[str, Any] = {"identity": identity, "timeout_seconds": WITHIN_S}
             async with connect(profile=self.followed, **to_any) as ledger:
-                before = self._heads[self._written % len(self._heads)] if self._heads else None
+                await ledger.linearize()
+                await ledger.head()
+                before = self._heads[len(self._heads) // 2] if self._heads else None
                 proof = await ledger.prove(proofs.head(), trusted=before)
                 assert proof.trusted_head is not None
                 self._heads.append(proof.trusted_head)
+                if self._written:
+                    old = proofs.transaction(self._written[len(self._written) // 2])
+                    await ledger.prove(old, trusted=proof.trusted_head)
 
         try:
             self.run(read())
@@ -527,14 +608,19 @@ _STEPS: Final[Mapping[Kind, Callable[[SimulatedWorld, Step], None]]] = {
 
 
 @contextmanager
-def simulated() -> Iterator[SimulatedWorld]:
-    """A new consortium of four, whose nodes run."""
+def simulated(
+    founders: int = FOUNDERS, round_trip_s: float = 0.0, tick_ms: int = _TICK_MS
+) -> Iterator[SimulatedWorld]:
+    """A new consortium whose nodes run, all so far from each other."""
     errors, logger = Errors(), logging.getLogger("twinledger")
     with ExitStack() as stack:
         place = str(_MEMORY) if _MEMORY.is_dir() else None
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=place)))
         loop = stack.enter_context(virtual_time())
         network = stack.enter_context(virtual_network())
+        network.round_trip_s = round_trip_s
+        stack.callback(gc.set_threshold, *gc.get_threshold())
+        gc.set_threshold(100_000, 2)  # fewer collections, for speed
         level = logger.level
         logger.addHandler(errors)
         logger.setLevel(logging.ERROR)
@@ -542,8 +628,10 @@ def simulated() -> Iterator[SimulatedWorld]:
         stack.callback(logger.setLevel, level)
         for patched in _patches(loop, network):
             stack.enter_context(patched)
-        layout = creation.create(folder / "D", FOUNDERS)
-        world = SimulatedWorld(folder / "D", loop, network, errors)
+        layout = creation.create(folder / "D", founders)
+        world = SimulatedWorld(
+            folder / "D", loop, network, errors, founders + NEWCOMERS_MAX, tick_ms
+        )
         for node in layout.nodes:
             site = Site(
                 node.member,
@@ -576,12 +664,14 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
         (Genesis, "parse"),
         (JoinFile, "parse"),
         (RecoveryFile, "parse"),
+        (Configuration, "decode"),
+        (preparation, "prepare"),
+        (standing, "read_genesis"),
+        (verify, "head_from_genesis"),
     ):
         yield patch.object(module, name, staticmethod(lru_cache(10_000)(getattr(module, name))))
     for kind in (LeaderWatch, Pool, Rates, Shares):  # their clock is the default of an argument
         bound = kind.__init__.__defaults__
         clocks = tuple(time.monotonic if each is REAL_MONOTONIC else each for each in bound or ())
         yield patch.object(kind.__init__, "__defaults__", clocks)
-    for method in ("create", "open"):
-        defaults = vars(DataFolder)[method].__func__.__kwdefaults__
-        yield patch.dict(defaults, reserve_bytes=4096)
+    yield patch.object(os, "posix_fallocate", lambda file, _, size: os.ftruncate(file, size))

@@ -6,7 +6,9 @@ from collections.abc import Iterator
 import pytest
 
 from tests.walks.simulated import SimulatedWorld, Site, simulated
+from tests.walks.walk import Kind, Step
 from twinledger.cli import key_rotation
+from twinledger.ledger.errors import LedgerError
 from twinledger.node.node_keys import public_transports
 
 
@@ -15,10 +17,6 @@ def world() -> Iterator[SimulatedWorld]:
     with simulated() as made:
         made.check()
         yield made
-
-
-def follower(world: SimulatedWorld) -> Site:
-    return next(site for site in world.up if site.node and not site.node.parts.replica.leads)
 
 
 def rotate(world: SimulatedWorld, site: Site, *words: str) -> None:
@@ -32,7 +30,7 @@ def delay_peers(world: SimulatedWorld, site: Site, seconds: float) -> None:
 
 
 def test_a_node_comes_back_whose_certificate_was_dropped_before_it_heard_of_it(world) -> None:
-    site = follower(world)
+    site = world.follower
     world.loop.stand_still(site.machine)
     rotate(world, site, "--drop-old")
     world.loop.go_on(site.machine)
@@ -41,7 +39,7 @@ def test_a_node_comes_back_whose_certificate_was_dropped_before_it_heard_of_it(w
 
 def test_it_comes_back_too_when_the_command_was_interrupted(world, monkeypatch) -> None:
     monkeypatch.setattr(key_rotation, "forget_transports", lambda *_: None)
-    site = follower(world)
+    site = world.follower
     world.loop.stand_still(site.machine)
     rotate(world, site, "--drop-old")
     world.loop.go_on(site.machine)
@@ -51,16 +49,16 @@ def test_it_comes_back_too_when_the_command_was_interrupted(world, monkeypatch) 
 
 
 def test_its_vote_counts_when_the_leader_dies_before_it_heard_of_it(world) -> None:
-    site = follower(world)
+    site = world.follower
     world.loop.stand_still(site.machine)
     rotate(world, site, "--drop-old")
     world.loop.go_on(site.machine)
-    world.end(next(each for each in world.up if each.node.parts.replica.leads), killed=True)
+    world.end(world.leader, killed=True)
     world.check()
 
 
 def test_every_old_certificate_is_dropped_through_a_node_that_is_behind(world) -> None:
-    behind = follower(world)
+    behind = world.follower
     site = next(each for each in world.up if each is not behind)
     delay_peers(world, behind, 0.7)
     rotate(world, site, "--node", site.node_id)
@@ -71,7 +69,7 @@ def test_every_old_certificate_is_dropped_through_a_node_that_is_behind(world) -
 
 
 def test_a_vote_finds_its_proposal_through_a_node_that_is_behind(world) -> None:
-    behind = follower(world)
+    behind = world.follower
     site = next(each for each in world.up if each is not behind)
     delay_peers(world, behind, 0.7)
     there = ("--profile", world.profile(site.member), "--node", site.node_id)
@@ -82,7 +80,7 @@ def test_a_vote_finds_its_proposal_through_a_node_that_is_behind(world) -> None:
 
 
 def test_a_node_with_a_wrong_clock_serves_a_client_that_comes_before_its_peers(world) -> None:
-    site = follower(world)
+    site = world.follower
     world.end(site, killed=False)
     site.machine.ahead_s = 3_600
     delay_peers(world, site, 0.3)
@@ -99,3 +97,34 @@ def test_a_clock_that_was_wrong_when_its_node_went_off_helps_no_other_wrong_one(
     wrong.machine.ahead_s = 3_600
     world.run(asyncio.sleep(5))
     world.check()
+
+
+def test_nodes_that_still_fetch_the_chain_after_a_recovery_refuse_no_newer_key(world) -> None:
+    assert "identity rotate utility/admin" in world.do(Step(Kind.ROTATE, which=0, amount=0))
+    world.check()
+    world.do(Step(Kind.RECOVER, which=3, amount=0))
+    world.run(world.write_and_read(world.sites["utility"]))
+
+
+@pytest.mark.parametrize("ahead_s", [-60, -3_600])
+def test_a_follower_whose_clock_is_behind_withholds_nothing_and_is_named(world, ahead_s) -> None:
+    world.follower.machine.ahead_s = ahead_s
+    world.check()
+
+
+def test_a_node_starts_again_after_a_pause_that_outlasts_all_certificates(world) -> None:
+    assert "6.912e+07 s" in world.do(Step(Kind.PAUSE, which=0, amount=6))
+    world.do(Step(Kind.START, which=0, amount=0))
+    world.check()
+
+
+def test_a_client_gets_past_a_node_that_does_not_know_its_new_key_yet(world) -> None:
+    behind = world.follower
+    world.loop.stand_still(behind.machine)
+    delay_peers(world, behind, 30)
+    world.do(Step(Kind.ROTATE, which=world.up.index(behind), amount=0))
+    world.loop.go_on(behind.machine)
+    with pytest.raises(LedgerError, match="TOKEN_REFUSED"):
+        world.run(world.write_and_read(behind))
+    with world.connected(behind, discover=True) as ledger:
+        world.run(world.write(ledger))

@@ -1,27 +1,29 @@
 """After any sequence of ordinary operations everybody is served by every node."""
 
-from collections import Counter
+from functools import partial
 
 import pytest
 
 from tests.conftest import SEED_LINE
-from tests.walks.simulated import simulated
-from tests.walks.walk import Kind, Step, Walked, draw, shortest, walk
+from tests.walks.simulated import FOUNDERS, simulated
+from tests.walks.walk import Kind, NewWorld, Step, draw, shortest, tally, walk
 
-LENGTH = 30
-TOGETHER = 25
+TOGETHER = 10
 """Walks of one test."""
 ONE_OF_EACH = [Step(kind, which=2, amount=3) for kind in Kind]
 
 
-def failed(walked: Walked) -> str:
-    return "\n".join(["", *walked.commands, "", str(walked.failure)])
+def world_of(seed: int) -> NewWorld:
+    """Some worlds lie far apart, and a few grow until they sign by way of the leader."""
+    round_trip_s = {1: 0.05, 11: 0.15, 21: 0.3}.get(seed % 30, 0.0)
+    return partial(simulated, 7 if seed % 50 == 2 else FOUNDERS, round_trip_s)
 
 
-def test_one_operation_of_each_kind_disturbs_nobody() -> None:
-    walked = walk(simulated, ONE_OF_EACH)
-    assert walked.failure is None, failed(walked)
-    assert set(walked.counts.values()) == {1}
+@pytest.mark.parametrize(("founders", "round_trip_s"), [(4, 0.0), (4, 0.3), (7, 0.0)])
+def test_one_operation_of_each_kind_disturbs_nobody(founders: int, round_trip_s: float) -> None:
+    walked = walk(partial(simulated, founders, round_trip_s), ONE_OF_EACH)
+    assert walked.failure is None, str(walked)
+    assert list(walked.steps) == ONE_OF_EACH
 
 
 def test_a_world_without_a_quorum_is_found_out() -> None:
@@ -29,7 +31,7 @@ def test_a_world_without_a_quorum_is_found_out() -> None:
         world.check()
         for site in world.up[:2]:
             world.end(site, killed=True)
-        with pytest.raises(AssertionError, match="OUTCOME_UNKNOWN"):
+        with pytest.raises(AssertionError, match=r"NO_LEADER|CONNECTION_LOST"):
             world.check()
 
 
@@ -39,12 +41,9 @@ def test_a_world_without_a_quorum_is_found_out() -> None:
 def test_no_sequence_of_operations_keeps_anybody_from_being_served(
     record_property, first: int
 ) -> None:
-    counts = Counter[Kind]()
+    steps = list[Step]()
     for seed in range(first, first + TOGETHER):
-        steps = draw(seed, LENGTH)
-        walked = walk(simulated, steps)
-        if walked.failure is not None:
-            pytest.fail(f"seed {seed}: {failed(shortest(simulated, steps))}")
-        counts.update(walked.counts)
-    done = ", ".join(f"{count} {kind}" for kind, count in counts.items())
-    record_property(SEED_LINE, f"walks {first}: {TOGETHER} with {done}")
+        walked = walk(world_of(seed), draw(seed))
+        assert walked.failure is None, f"seed {seed}: {shortest(world_of(seed), walked)}"
+        steps += walked.steps
+    record_property(SEED_LINE, f"walks {first}: {TOGETHER} with {tally(steps)}")

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import dropwhile
 
-from tests.walks.walk import Kind, Step, draw, shortest
+from tests.walks.walk import Kind, Step, draw, shortest, walk
 
 
 @dataclass
@@ -29,13 +29,13 @@ def fragile() -> Iterator[Fragile]:
 
 
 def test_a_failing_walk_is_cut_down_to_the_steps_that_it_takes():
-    found = shortest(fragile, draw(1, 60))
+    found = shortest(fragile, walk(fragile, draw(1), 60))
     assert found.commands == ("kill", "vote")
     assert found.failure is not None
 
 
 def test_of_a_walk_that_does_not_fail_nothing_is_left_out():
     steps = [Step(Kind.VOTE, 0, 0), Step(Kind.KILL, 0, 0)]
-    found = shortest(fragile, steps)
+    found = shortest(fragile, walk(fragile, steps))
     assert found.commands == ("vote", "kill")
     assert found.failure is None

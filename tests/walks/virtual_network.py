@@ -251,8 +251,7 @@ class Call:
 
     def _to_server(self, item: Any) -> None:
         to_peer = self.server.machine if self.server and self.channel.machine else None
-        later_s = self.channel.network.peer_delays_s.get(to_peer, 0.0)
-        self.up.send(self.requests.put_nowait, item, later_s=later_s)
+        self.up.send(self.requests.put_nowait, item, later_s=self.channel.network.late_s(to_peer))
 
     async def write(self, request: Any) -> None:
         await self._connected.wait()
@@ -295,14 +294,16 @@ class Call:
             for done in context.done:
                 done(context)
             server.calls.discard(self)
-        self.down.send(self._finish, *context.end)
+        later_s = self.channel.network.late_s(self.channel.machine)
+        self.down.send(self._finish, *context.end, later_s=later_s)
 
     async def _received(self) -> AsyncIterator[bytes]:
         while (item := await self.requests.get()) is not _OVER:
             yield item
 
     def _to_client(self, answer: bytes) -> None:
-        self.down.send(self.responses.put_nowait, answer)
+        later_s = self.channel.network.late_s(self.channel.machine)
+        self.down.send(self.responses.put_nowait, answer, later_s=later_s)
 
     def hang_up(self, reason: str) -> None:
         """End the call, as a connection does that breaks."""
@@ -415,9 +416,15 @@ class Network:
     listening: dict[str, Server] = field(default_factory=dict)
     servers: set[Server] = field(default_factory=set)
     """All that run: one whose port another has taken over goes on answering."""
-    peer_delays_s: dict[Machine | None, float] = field(default_factory=dict)
-    """How much longer the messages of other nodes take to reach a machine."""
+    round_trip_s: float = 0.0
+    """Between any two nodes, besides `DELAY_S`. Clients stand beside the node that they call."""
+    peer_delays_s: dict[Machine, float] = field(default_factory=dict)
+    """How much longer still the messages of other nodes take to reach a machine."""
     numbers: Iterator[int] = field(default_factory=lambda: itertools.count(40_000))
+
+    def late_s(self, to: Machine | None) -> float:
+        """Return how much longer a node's message takes to a machine; None stands for a client."""
+        return 0.0 if to is None else self.round_trip_s / 2 + self.peer_delays_s.get(to, 0.0)
 
     def forget(self, server: Server) -> None:
         server.stopped = True

@@ -1,11 +1,16 @@
 """Random sequences of what people do to a consortium, and the shortest one that fails."""
 
-from collections.abc import Callable, Sequence
+import math
+import traceback
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from enum import StrEnum
 from random import Random
-from typing import Protocol
+from typing import Final, Protocol
+
+LENGTH: Final = 30
+"""Steps that a walk carries out; those that cannot be done at their turn do not count."""
 
 
 class Kind(StrEnum):
@@ -66,52 +71,65 @@ NewWorld = Callable[[], AbstractContextManager[World]]
 
 @dataclass(frozen=True, slots=True)
 class Walked:
-    """What came of a walk: the commands that were carried out, and why the last of them failed."""
+    """What came of a walk: its steps, their commands, and why the last step failed."""
 
+    steps: tuple[Step, ...]
     commands: tuple[str, ...]
-    counts: dict[Kind, int]
-    failure: AssertionError | None
+    failure: str | None
+
+    def __str__(self) -> str:
+        """Return what a person types to see the walk fail, and how it does."""
+        return "\n".join(["", *self.commands, "", self.failure or "Nothing fails."])
 
 
-def draw(seed: int, length: int) -> list[Step]:
-    """Return the steps of a seed."""
+def tally(steps: Iterable[Step]) -> str:
+    """Return how many steps of each kind there are."""
+    kinds = [step.kind for step in steps]
+    return ", ".join(f"{kinds.count(kind)} {kind}" for kind in Kind)
+
+
+def draw(seed: int) -> Iterator[Step]:
+    """Yield the steps of a seed, without end."""
     random = Random(seed)
-    kinds = list(Kind)
-    return [
-        Step(random.choice(kinds), random.randrange(1 << 16), random.randrange(1 << 16))
-        for _ in range(length)
-    ]
+    # A recovery replaces all nodes, and with them most of what earlier steps have led to.
+    weights = [1 if kind is Kind.RECOVER else 3 for kind in Kind]
+    while True:
+        (kind,) = random.choices(list(Kind), weights)
+        yield Step(kind, random.randrange(1 << 16), random.randrange(1 << 16))
 
 
-def walk(new_world: NewWorld, steps: Sequence[Step]) -> Walked:
-    """Carry out the steps on a new world, with a check after each, until one fails."""
-    commands: list[str] = []
-    counts = dict.fromkeys(Kind, 0)
+def walk(new_world: NewWorld, steps: Iterable[Step], length: int = LENGTH) -> Walked:
+    """Carry out steps on a new world, with a check after each, until one fails or enough are."""
+    taken, commands, failure = list[Step](), list[str](), None
     with new_world() as world:
         try:
             world.check()
             for step in steps:
+                taken.append(step)
                 if command := world.do(step):
                     commands.append(command)
-                    counts[step.kind] += 1
                     world.check()
-        except AssertionError as failure:
-            return Walked(tuple(commands), counts, failure)
-    return Walked(tuple(commands), counts, None)
+                else:
+                    taken.pop()
+                if len(taken) == length:
+                    break
+        except Exception as error:  # noqa: BLE001 - it is reported with the steps that led to it
+            explained = isinstance(error, AssertionError) and str(error)
+            failure = explained or traceback.format_exc()
+    return Walked(tuple(taken), tuple(commands), failure)
 
 
-def shortest(new_world: NewWorld, steps: Sequence[Step]) -> Walked:
-    """Return the shortest walk that leaving out steps leads to, and that still fails."""
-    steps, failed = list(steps), walk(new_world, steps)
-    size = len(steps) // 2 if failed.failure else 0
+def shortest(new_world: NewWorld, failed: Walked, tries: float = math.inf) -> Walked:
+    """Return the shortest walk that still fails, by leaving out steps in so many further walks."""
+    size = len(failed.steps) // 2 if failed.failure else 0
     while size:
         first = 0
-        while first < len(steps):
-            fewer = steps[:first] + steps[first + size :]
-            again = walk(new_world, fewer)
+        while first < len(failed.steps) and tries:
+            tries -= 1
+            again = walk(new_world, failed.steps[:first] + failed.steps[first + size :])
             if again.failure is None:
                 first += size
             else:
-                steps, failed = fewer, again
+                failed = again
         size //= 2
     return failed

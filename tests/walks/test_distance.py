@@ -1,0 +1,52 @@
+"""What calls cost between whole nodes that are far apart, counted in virtual round trips."""
+
+import asyncio
+from collections.abc import Awaitable, Iterator
+from functools import partial
+
+import pytest
+
+from tests.walks.simulated import TWIN, SimulatedWorld, simulated
+
+
+@pytest.fixture(params=[0.15, 0.3, 0.6])
+def world(request: pytest.FixtureRequest) -> Iterator[SimulatedWorld]:
+    with simulated(round_trip_s=request.param, tick_ms=20) as made:
+        made.run(asyncio.sleep(15))  # all have measured the distance by then
+        made.check()
+        yield made
+
+
+def round_trips(world: SimulatedWorld, work: Awaitable[object]) -> float:
+    began_s = world.loop.now_s
+    world.run(work)
+    return (world.loop.now_s - began_s) / world.network.round_trip_s
+
+
+def test_each_call_takes_only_the_round_trips_that_it_needs(world: SimulatedWorld) -> None:
+    about = partial(pytest.approx, abs=0.3)
+    with world.connected(world.leader) as leader, world.connected(world.follower) as follower:
+        assert round_trips(world, follower.twins.get(TWIN)) == about(0)
+        assert round_trips(world, world.write(leader)) == about(1)
+        assert round_trips(world, world.write(leader, certified=True)) == about(2)
+        assert round_trips(world, world.write(follower)) == about(2)
+        assert round_trips(world, follower.linearize()) == about(2)
+
+
+def test_a_follower_forwards_a_write_while_another_is_under_way(world: SimulatedWorld) -> None:
+    with world.connected(world.follower) as ledger:
+        first = world.loop.create_task(world.write(ledger))
+        world.run(asyncio.sleep(world.network.round_trip_s / 5))
+        assert round_trips(world, world.write(ledger)) < 2.3
+        world.run(first)
+
+
+def test_writes_go_on_six_round_trips_and_a_timeout_after_the_leader_died(world) -> None:
+    timeout = max(0.3 / world.network.round_trip_s, 1.5)
+    for _ in range(3):
+        leader = world.leader
+        with world.connected(world.follower) as ledger:
+            world.end(leader, killed=True)
+            assert round_trips(world, world.write(ledger)) <= 6 + timeout
+        world.start(leader)
+        world.check()
