@@ -31,7 +31,8 @@ FRESH_SECONDS: Final = 0.25
 
 OLD_SECONDS: Final = 60.0
 """Members sign the newest head again every ten seconds, also while nothing happens. A node with one
-that is older hides what came since, or too few members sign: another node is asked."""
+that is older hides what came since, or too few members sign: another node is asked. So it is when
+a head is dated as far ahead: clocks were wrong, and it may be of any age."""
 
 _KEEP_SECONDS: Final = 5.0
 """How often the head is written to disk at most, besides when the client is closed."""
@@ -67,7 +68,7 @@ class _Moved:
         certificate: Its certificate.
         time_us: The time of its newest block.
         uncertified_height: The node's.
-        is_old: Whether the members signed it too long ago.
+        is_old: Whether the members signed it too long ago, or dated it too far ahead.
         answered: What was asked under it, in the same call; None when it has to be asked alone.
     """
 
@@ -265,11 +266,12 @@ class Light:
                 certificate=certificate,
                 time_us=BlockHeader.decode(claim.block.header).time_us,
                 uncertified_height=answer.uncertified_height,
-                is_old=age > OLD_SECONDS,
+                is_old=abs(age) > OLD_SECONDS,
             )
             heads.append(found)
             if found.is_old:
-                said = f"{node.address}: its newest head was signed {age:.0f} s ago"
+                when = f"{age:.0f} s ago" if age > 0 else f"{-age:.0f} s in the future"
+                said = f"{node.address}: its newest head was signed {when}"
                 raise LedgerError(Code.HEAD_ROLLED_BACK, said)
             if question is None or not answer.claim:
                 return found

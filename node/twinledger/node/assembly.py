@@ -192,7 +192,7 @@ def _snapshot_taking(foundation: Foundation, threads: Threads, feed: Feed[Any]) 
 
 
 def _heads(foundation: Foundation, replica: Replica, threads: Threads, feed: Feed[Any]) -> Heads:
-    stores, keeper = foundation.stores, restore_keeper(foundation)
+    stores, keeper = foundation.stores, restore_keeper(foundation, replica.clock.now_us)
     asking = HeadAsking(
         replica.transport, foundation.hello, keeper.own.origin, threads.certificates
     )

@@ -193,8 +193,7 @@ class Heads:
         """Write the mark of the newest, then sign all: in this order, whatever happens."""
         if self.mark is None:
             return []
-        newest, before = batch[-1], self.mark.mark.timestamp_s
-        now = max(self.transport.clock.now_us() // 1_000_000, before)
+        newest, now = batch[-1], self.transport.clock.now_us() // 1_000_000
         key = self.signer.public_key
         self.log.note_signed(newest.size)
         self.mark.advance(SignedMark(key, newest.origin, newest.size, newest.root, now))

@@ -22,7 +22,7 @@ from twinledger.storage.head_records import size_of
 logger = logging.getLogger(__name__)
 
 
-def restore_keeper(foundation: Foundation) -> HeadKeeper:
+def restore_keeper(foundation: Foundation, now_us: Callable[[], int]) -> HeadKeeper:
     """Return the state machine as it was.
 
     Raises:
@@ -51,7 +51,7 @@ def restore_keeper(foundation: Foundation) -> HeadKeeper:
         },
         evidence=[decode_evidence(raw) for raw in stores.heads.evidence()],
     )
-    keeper = restore(own, kept)
+    keeper = restore(own, kept, now_us)
     if newest is not None and size_of(newest) > keeper.gathering.size:
         # Audit says which; here it is only made anew, as nobody must be kept out by a signature.
         logger.warning("a certificate that was kept does not hold: others are asked for it")

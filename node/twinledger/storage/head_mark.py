@@ -47,12 +47,13 @@ class SignedMark:
         return Checkpoint(self.origin, self.size, self.root) if self.size else None
 
     def allows(self, following: Self) -> bool:
-        """Whether another mark may follow: of this key and log, and of no smaller or other head."""
+        """Whether another mark may follow: of this key and log, and of no smaller or other head.
+
+        Its time may be earlier: a clock that was ahead is set back, and no date convicts anybody.
+        """
         if not self.size:
             return following.size > 0
         if (self.key, self.origin) != (following.key, following.origin):
-            return False
-        if following.timestamp_s < self.timestamp_s:
             return False
         return following.size > self.size or (
             following.size == self.size and following.root == self.root

@@ -22,6 +22,7 @@ from twinledger.client import operations as op
 from twinledger.client.atomic_file import replace_file
 from twinledger.client.head_file import HeadFile
 from twinledger.client.proofs import TrustedHead
+from twinledger.ledger.checkpoint import head_of
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.note import NoteLine, SignedNote
@@ -145,6 +146,23 @@ async def test_a_node_that_stays_at_an_old_head_is_left_for_one_that_does_not(
     async with connect([frozen.address, honest.address], insecure=True) as ledger:
         assert (await ledger.twins.get("tank-1")).height == SIZE
     # Where nobody has a newer one, too few members sign, and the old one serves.
+    async with connect([frozen.address], insecure=True, discover=False) as ledger:
+        assert (await ledger.twins.get("tank-1")).height == SIZE - 1
+
+
+@looped
+async def test_a_head_that_is_dated_far_ahead_is_taken_only_when_nobody_has_a_fresh_one(
+    serve, monkeypatch
+) -> None:
+    frozen, honest = serve(), serve()
+    honest.world = deepcopy(honest.world)
+    honest.world.append()
+    now_s = clock.put_into(light_module, monkeypatch).time()
+    dates_s = {SIZE: now_s + 3_600, SIZE + 1: now_s}
+    monkeypatch.setattr(light_module, "signed_at_s", lambda note: dates_s[head_of(note).size])
+    monkeypatch.setattr(light_module, "OLD_SECONDS", 60.0)
+    async with connect([frozen.address, honest.address], insecure=True) as ledger:
+        assert (await ledger.twins.get("tank-1")).height == SIZE
     async with connect([frozen.address], insecure=True, discover=False) as ledger:
         assert (await ledger.twins.get("tank-1")).height == SIZE - 1
 

@@ -55,16 +55,20 @@ def test_a_head_may_be_signed_again_while_it_is_the_newest(path: Path) -> None:
     assert opened(path).mark.timestamp_s == 1010
 
 
+def test_the_time_goes_back_with_a_clock_that_is_set(path: Path) -> None:
+    advanced(path, mark(3, time_s=9000), mark(3, time_s=1010), mark(4))
+    assert opened(path).mark == mark(4)
+
+
 @pytest.mark.parametrize(
     "following",
     [
         mark(6, 1, 2000),
         mark(7, 3, 2000),
-        mark(7, 2, 999),
         replace(mark(8), key=bytes(32)),
         replace(mark(8), origin=ORIGIN[:-1]),
     ],
-    ids=["smaller", "another root", "earlier", "another key", "another log"],
+    ids=["smaller", "another root", "another key", "another log"],
 )
 def test_what_was_signed_is_never_contradicted(path: Path, following: SignedMark) -> None:
     advanced(path, mark(7, 2))

@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import chain, pairwise
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from twinledger.consortium.heads.checks import Check, Purpose
 from twinledger.consortium.heads.claims import Claims, Head, head_of
@@ -32,12 +32,17 @@ from twinledger.consortium.witnesses import (
     eligible_keys,
 )
 from twinledger.ledger.checkpoint import Checkpoint
+from twinledger.ledger.cosignature import Cosignature
 from twinledger.ledger.endorsement import Endorsement
-from twinledger.ledger.evidence import Claim, SignedHead
+from twinledger.ledger.evidence import Claim
 from twinledger.ledger.names import MemberName
 
 Endorsed: TypeAlias = Callable[[bytes], Endorsement | None]
 """Returns the endorsement that the ledger has of a key, if any: `find_endorsement`."""
+
+_PRESENT_AGES_S: Final = range(-30, 61)
+"""The ages at which a signature is of the present. Clients take a head for a minute; a date that
+is a little ahead must be overtaken well before that is over."""
 
 
 class Gathering:
@@ -47,6 +52,7 @@ class Gathering:
         self,
         own: OwnHeads,
         endorsed: Endorsed,
+        now_us: Callable[[], int],
         witnesses: WitnessSet,
         changes: Iterable[tuple[int, WitnessSet]] = (),
     ) -> None:
@@ -55,11 +61,13 @@ class Gathering:
         Args:
             own: The heads this node executed.
             endorsed: Finds endorsements in the newest state that this node executed.
+            now_us: Returns the time. It only decides between two signatures of one head.
             witnesses: The set that certifies the next head.
             changes: (size, set that certifies larger ones), for each change executed, ascending.
         """
         self._own = own
         self._endorsed = endorsed
+        self._now_us = now_us
         self._sets = [(0, witnesses), *changes]
         """(size, set that certifies larger heads), ascending; the first certifies the certified
         size, so that it can be certified again."""
@@ -173,7 +181,8 @@ class Gathering:
         if claim.signed.checkpoint.size < self.size:
             return False
         claims = self._passed_on if passed_on else self._claims
-        if _is_news(claim, claims):
+        known = claims.get(claim.public_key, head_of(claim))
+        if known is None or self._is_fresher(claim, known.signed.cosignature):
             # Larger heads wait for the barrier's: that one must not be crowded out.
             claims.add(claim, spared=self.barrier)
         return True
@@ -293,8 +302,12 @@ class Gathering:
             return True
         if head[1] != self.certificate.checkpoint.root:
             return True
-        before = {made.name: made.timestamp_s for made in self.certificate.cosignatures}
-        fresh = [claim for claim in counted if _time(claim.signed) > before.get(claim.name, 0)]
+        before = {made.name: made for made in self.certificate.cosignatures}
+        fresh = [
+            claim
+            for claim in counted
+            if claim.name not in before or self._is_fresher(claim, before[claim.name])
+        ]
         if len(fresh) >= self._certifying(head[0]).quorum:
             return True
         if not self.is_change(head[0]):
@@ -303,12 +316,15 @@ class Gathering:
         # Those that must be endorsed are left out of a certificate that does without them.
         return any(each.name not in before and not keys[each.public_key] for each in counted)
 
+    def _is_fresher(self, claim: Claim, known: Cosignature) -> bool:
+        """Whether a claim replaces a signature of the same witness and head.
 
-def _is_news(claim: Claim, among: Claims) -> bool:
-    """Whether a claim is later than the one before of the same head."""
-    known = among.get(claim.public_key, head_of(claim))
-    return known is None or _time(known.signed) < _time(claim.signed)
+        A date of the present wins over any other, so one of a clock that was ahead does not stay.
+        Otherwise the later one wins. Of two dates only one wins, so nobody can replay them in turn.
+        """
+        now_s = self._now_us() // 1_000_000
 
+        def rank(made: Cosignature) -> tuple[bool, int]:
+            return now_s - made.timestamp_s in _PRESENT_AGES_S, made.timestamp_s
 
-def _time(signed: SignedHead) -> int:
-    return signed.cosignature.timestamp_s
+        return rank(claim.signed.cosignature) > rank(known)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from twinledger.consortium.heads.gathering import Endorsed, Gathering
@@ -41,7 +41,7 @@ class Kept:
     evidence: Iterable[Evidence] = ()
 
 
-def restore(own: OwnHeads, kept: Kept) -> HeadKeeper:
+def restore(own: OwnHeads, kept: Kept, now_us: Callable[[], int]) -> HeadKeeper:
     """The state machine as it was.
 
     A certificate that does not hold is left out: others have it, or the head is signed again.
@@ -50,7 +50,7 @@ def restore(own: OwnHeads, kept: Kept) -> HeadKeeper:
         LedgerError: DIVERGED, when another head was signed than is executed.
     """
     certified = kept.change_certificates
-    gathering = Gathering(own, kept.endorsed, kept.first, kept.changes)
+    gathering = Gathering(own, kept.endorsed, now_us, kept.first, kept.changes)
     for size, _ in kept.changes:
         certificate = _checked(certified.get(size), gathering.witnesses, own.origin)
         if certificate is None:

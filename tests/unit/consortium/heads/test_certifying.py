@@ -284,7 +284,7 @@ def test_a_change_is_certified_by_the_witnesses_before_and_then_the_new_ones_go_
 def test_in_silence_after_a_change_its_head_is_signed_anew_under_the_witnesses_before():
     nodes = with_change(range(6), after=0)
     exchange(nodes, {node.number: node.sign() for node in nodes})
-    for time_s in (2000, 3000):
+    for time_s in (1010, 1020):
         exchange(nodes, {node.number: node.sign(time_s, again=True) for node in nodes})
         for node in nodes:
             renewed = check_certificate(node.certificates[-1].raw, FOUR, ORIGIN)

@@ -13,6 +13,7 @@ from tests.unit.consortium.heads.world import (
     World,
     key_of,
     name_of,
+    now_us,
     signed,
 )
 from twinledger.consortium.heads.restoring import Kept, restore
@@ -129,7 +130,7 @@ def test_who_was_found_out_escapes_by_no_other_key_also_after_a_restart():
         changes=((3, CHANGED),),
         evidence=before.evidence,
     )
-    node = Honest(0, before.branch, restore(before.keeper.own, kept))
+    node = Honest(0, before.branch, restore(before.keeper.own, kept, now_us))
     passed_on(node, head(NEW, HERE, 9))
     assert convicted(node) == [BY_BOTH]
 

@@ -21,6 +21,7 @@ from tests.unit.consortium.heads.world import (
     Honest,
     key_of,
     name_of,
+    now_us,
     signed,
     witnesses,
 )
@@ -88,7 +89,7 @@ class Follower:
         own = OwnHeads(ORIGIN, tree.history, tree.size)
         kept = Kept(signed=node.keeper.signing.signed, endorsed=ENDORSED.get, first=self._set)
         self.node = None  # unless what it signed is on that chain
-        self.node = Honest(self.number, tree, restore(own, kept))
+        self.node = Honest(self.number, tree, restore(own, kept, now_us))
 
 
 def heads_of_all() -> list[Checkpoint]:

@@ -78,6 +78,32 @@ def test_of_a_leader_counts_one_head_of_each_size_for_each_witness():
     assert len(list(node.keeper.gathering.claims(7))) == 2
 
 
+@pytest.mark.parametrize(
+    ("dates_s", "certified_s"),
+    [((9000, 1000, 500, 990, 9010), [9000, 1000]), ((500, 9000, 400), [500, 9000])],
+)
+def test_a_leader_that_replays_signatures_makes_no_head_older_and_no_work(dates_s, certified_s):
+    """It is second 1000, and the clocks were once at 9000."""
+    node, head = Honest.start(0, "a", FOUR, size=9), Branch("a").head(9)
+    rounds = [[signed(number, head, date_s) for number in (1, 2, 3)] for date_s in dates_s]
+    for passed_on in rounds:
+        node.keeper.received(passed_on, name_of(2), leads=True)
+        node.check()
+    assert [each.cosignatures[0].timestamp_s for each in node.certificates] == certified_s
+    for passed_on in rounds:
+        node.keeper.received(passed_on, name_of(2), leads=True)
+        assert node.keeper.next_check() is None
+
+
+def test_a_larger_head_with_an_earlier_date_convicts_nobody():
+    node = Honest.start(0, "a", FOUR, size=9)
+    for size, date_s in ((6, 9000), (7, 1000)):
+        node.receive([signed(1, Branch("a").head(size), date_s)], 2)
+        node.check()
+    assert not node.evidence
+    assert not node.suspects
+
+
 def test_two_heads_of_one_size_are_evidence():
     node = Honest.start(0, "a", FOUR, size=9)
     node.receive([signed(1, Branch("a").head(7)), signed(1, Branch("ab@5").head(7))], 1)

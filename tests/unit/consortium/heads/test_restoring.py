@@ -11,6 +11,7 @@ from tests.unit.consortium.heads.world import (
     Honest,
     key_of,
     name_of,
+    now_us,
     signed,
 )
 from twinledger.consortium.heads.restoring import Kept, restore
@@ -30,7 +31,7 @@ def restored(size: int, **kept: object) -> Honest:
     branch.grow(size)
     own = OwnHeads(ORIGIN, branch.history, size)
     fields = {"signed": None, "endorsed": ENDORSED.get, "first": FOUR} | kept
-    return Honest(0, branch, restore(own, Kept(**fields)))  # type: ignore[arg-type]
+    return Honest(0, branch, restore(own, Kept(**fields), now_us))  # type: ignore[arg-type]
 
 
 def test_a_node_goes_on_signing_above_what_it_signed():

@@ -28,6 +28,11 @@ ENDORSED: dict[bytes, Endorsement] = {}
 """What the ledger has of keys that took over, by the key before: always the same one's."""
 
 
+def now_us() -> int:
+    """The time stands still, at the second at which heads are signed unless another is given."""
+    return 1000 * 1_000_000
+
+
 def key_of(number: int) -> SigningKey:
     return SigningKey.load(sha256(b"witness %d" % number).digest())
 
@@ -97,7 +102,7 @@ class Honest:
         tree = Branch(branch)
         tree.grow(size)
         own = OwnHeads(ORIGIN, tree.history, size)
-        gathering = Gathering(own, ENDORSED.get, witness_set)
+        gathering = Gathering(own, ENDORSED.get, now_us, witness_set)
         return cls(number, tree, HeadKeeper(own, Signing(own, None), gathering))
 
     @property
