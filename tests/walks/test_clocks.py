@@ -1,12 +1,21 @@
-"""What wrong clocks do to whole nodes, and that nothing of it stays when they are set."""
+"""What wrong clocks do to whole nodes, and what happens when they are set."""
 
 import asyncio
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from unittest.mock import patch
 
+import pytest
+
+from tests.unit.ledger.refusals import refused
 from tests.walks.simulated import SimulatedWorld, Site, simulated
+from twinledger.client import Code, Identity, connect
+from twinledger.client import operations as op
 from twinledger.client.light import OLD_SECONDS, signed_at_s
 
-YEAR_S = 365 * 86_400
+DAY_S = 86_400
+YEAR_S = 365 * DAY_S
 
 
 def head_age_s(site: Site) -> float:
@@ -48,3 +57,74 @@ def test_a_node_that_started_with_its_clock_ahead_helps_to_keep_an_idle_head_fre
         for site in world.up:
             assert abs(head_age_s(site)) < OLD_SECONDS
         world.check()
+
+
+@contextmanager
+def two_of_three() -> Iterator[tuple[SimulatedWorld, Site, Site]]:
+    """A world, its leader and a follower. Neither has heard the third node since it started."""
+    with patch("tests.walks.simulated.FOUNDERS", 3), simulated() as world:
+        world.check()
+        for site in world.up:
+            world.end(site, killed=False)
+        for site in world.down[:2]:
+            world.start(site)
+        world.check()
+        follower, leader = sorted(world.up, key=leads)
+        yield world, leader, follower
+
+
+def leads(site: Site) -> bool:
+    return site.node is not None and site.node.parts.replica.leads
+
+
+def pause(world: SimulatedWorld, seconds: float) -> None:
+    """Let a long time pass without running through it, and then the nodes find each other."""
+    for site in world.up:
+        world.loop.stand_still(site.machine)
+    world.run(asyncio.sleep(seconds))
+    for site in world.up:
+        world.loop.go_on(site.machine)
+    world.run(asyncio.sleep(10))
+
+
+def write(world: SimulatedWorld, site: Site, twin_id: str) -> float:
+    """Write as a client whose clock is right; return by how many seconds the block is behind."""
+
+    async def submit() -> float:
+        admin = Identity.load(world.key(site.member))
+        async with connect(
+            site.address, profile=world.trusted, identity=admin, discover=False
+        ) as ledger:
+            receipt = await ledger.submit(op.create_twin(twin_id))
+        return time.time() - receipt.block_time_us / 1e6
+
+    return float(world.run(submit()))
+
+
+@pytest.mark.parametrize("ahead_s", [60, 400, DAY_S])
+def test_two_nodes_write_by_the_right_time_when_the_leaders_clock_is_ahead(ahead_s: int) -> None:
+    """400 s is more than a transaction lasts, and too little for the lead to be handed over."""
+    with two_of_three() as (world, wrong, right):
+        wrong.machine.ahead_s = ahead_s
+        world.run(asyncio.sleep(10))
+        assert leads(right if ahead_s == DAY_S else wrong)
+        assert abs(write(world, right, "tank-1")) < 2
+
+
+@pytest.mark.parametrize("remedy", ["set the clock", "start the third node"])
+def test_two_nodes_follow_a_clock_that_is_far_behind_until_writes_stop(remedy: str) -> None:
+    """The cost of decision 0027: to the nodes this is the same as a leader that is a day ahead."""
+    with two_of_three() as (world, right, wrong):
+        wrong.machine.ahead_s = -DAY_S
+        world.until(lambda: leads(wrong), "the node that is behind leads")
+        pause(world, 50 * 60)
+        assert write(world, right, "tank-1") > 50 * 60
+        pause(world, 6 * 60)
+        with refused(Code.OUTCOME_UNKNOWN):
+            write(world, right, "tank-2")
+        if remedy == "set the clock":
+            wrong.machine.ahead_s = 0
+        else:
+            world.start(world.down[0])
+        world.run(asyncio.sleep(10))
+        assert abs(write(world, right, "tank-3")) < 2

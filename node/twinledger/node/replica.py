@@ -145,6 +145,7 @@ class Replica:
         """Whom to hand the lead because too few would take a block of this node's time.
 
         All take those of a node whose clock is behind. None also while a clock is not known yet.
+        That clock may be the wrong one, by any amount: decision 0027 says why it is followed.
         """
         if not self.leads or self.block_time_us() is not None:
             return None

@@ -266,7 +266,10 @@ class Submission:
 
     def _check(self, transaction: Transaction) -> IdentityRecord:
         """Refuse what would not count in a block now; return the record of its first author."""
-        latest = max(self.proposer.replica.clock.now_us(), self.block_time_us)
+        replica = self.proposer.replica
+        # A leader may date its blocks by another node's clock, minutes behind its own time.
+        next_us = replica.block_time_us() if replica.leads else None
+        latest = max(next_us or replica.clock.now_us(), self.block_time_us)
         check_time(transaction, latest, self.limits())
         return check_signers(transaction, self.chain, latest)[0]
 
