@@ -4,7 +4,6 @@ import asyncio
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from unittest.mock import patch
 
 import pytest
 
@@ -62,7 +61,7 @@ def test_a_node_that_started_with_its_clock_ahead_helps_to_keep_an_idle_head_fre
 @contextmanager
 def two_of_three() -> Iterator[tuple[SimulatedWorld, Site, Site]]:
     """A world, its leader and a follower. Neither has heard the third node since it started."""
-    with patch("tests.walks.simulated.FOUNDERS", 3), simulated() as world:
+    with simulated(3) as world:
         world.check()
         for site in world.up:
             world.end(site, killed=False)
@@ -128,3 +127,15 @@ def test_two_nodes_follow_a_clock_that_is_far_behind_until_writes_stop(remedy: s
             world.start(world.down[0])
         world.run(asyncio.sleep(10))
         assert abs(write(world, right, "tank-3")) < 2
+
+
+def test_writes_go_on_after_most_clocks_were_a_year_ahead_for_one_write() -> None:
+    with simulated() as world:
+        world.check()
+        for site in world.up[:3]:
+            site.machine.ahead_s = YEAR_S
+        world.run(asyncio.sleep(5))
+        writer = world.up[0]
+        writer.context().run(world.run, world.write_and_read(writer))
+        set_clocks(world, 0)
+        world.check()
