@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
 from twinledger.client.attempts import Deadline
-from twinledger.client.nodes import Node
+from twinledger.client.nodes import Node, needed
 from twinledger.client.session import Session
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -41,11 +41,6 @@ class Agreed(Generic[Answer]):
     answer: Answer
     height: int
     nodes: tuple[str, ...]
-
-
-def needed(members: int) -> int:
-    """The nodes that must say the same: more than may lie, and two where there are two."""
-    return min(members, max(2, (members - 1) // 3 + 1))
 
 
 async def agreed(

@@ -1,8 +1,9 @@
 """Tries node after node until one answers or the deadline passes.
 
 Every request of the SDK may be repeated safely: reads change nothing, and a transaction's id makes
-its second submission return the first one's receipt. So a refusal is final only when a second node
-gives the same, or no other can be asked; and when a node is late, the next one is asked as well.
+its second submission return the first one's receipt. So a refusal is final only when more members
+give it than may lie (`nodes.needed`), or no other can be asked; and when a node is late, the next
+one is asked as well.
 """
 
 import asyncio
@@ -78,7 +79,7 @@ class Pauses:
 
 
 class Refusals:
-    """Who refused a request for good; one node alone is not believed while another can be asked."""
+    """Who refused a request for good; too few are not believed while another can be asked."""
 
     __slots__ = ("_lost", "_nodes", "_refused", "_silent")
 
@@ -94,15 +95,26 @@ class Refusals:
         by = self._best()
         if by is None:
             return None
-        refusal = self._refused[by]
-        if isinstance(refusal, NoEffect) and self._lost - {by.address}:
+        refusal, agreeing = self._refused[by], self._agreeing(by)
+        if isinstance(refusal, NoEffect) and self._lost - {node.address for node in agreeing}:
             # One that was sent the transaction too, and whose answer is lost, may know better.
-            return LedgerError(refusal.code, f"{refusal.detail}; only {by.endpoint} says so")
-        return _explained(refusal, [by])
+            return LedgerError(refusal.code, f"{refusal.detail}; only {_say_so(agreeing)}")
+        return _explained(refusal, agreeing, believed=False)
 
     def _best(self) -> Node | None:
-        """The node that looked furthest into the request; the first of those."""
-        return max(self._refused, key=lambda node: _depth(self._refused[node]), default=None)
+        """The node that looked furthest into the request; of those, the first of most members."""
+
+        def weight(node: Node) -> tuple[int, int]:
+            return _depth(self._refused[node]), self._members(self._agreeing(node))
+
+        return max(self._refused, key=weight, default=None)
+
+    def _agreeing(self, node: Node) -> list[Node]:
+        """The nodes that refused as `node` did, itself included."""
+        return [other for other, each in self._refused.items() if _same(each, self._refused[node])]
+
+    def _members(self, nodes: Collection[Node]) -> int:
+        return len({self._nodes.owner(node) for node in nodes})
 
     def next(self) -> Node:
         """The node to ask now.
@@ -126,22 +138,18 @@ class Refusals:
         """Notes what came of asking `node`.
 
         Raises:
-            LedgerError: the failure, when trying again cannot help and the node of another member
-                gave the same.
+            LedgerError: the failure, when trying again cannot help and enough members gave
+                the same.
         """
         if failure.code in NOT_KNOWN and not isinstance(failure, NotReached):
             self._lost.add(node.address)
         if failure.code not in RETRYABLE:
-            owner = self._nodes.owner
-            agreeing = [
-                other
-                for other, refusal in self._refused.items()
-                if _same(refusal, failure) and owner(other) != owner(node)
-            ]
             self._refused[node] = failure
-            if agreeing:
+            agreeing = self._agreeing(node)
+            # Where there is one member only, all its nodes are asked: one may be behind.
+            if self._members(agreeing) >= self._nodes.needed > 1:
                 self.overrule(node, failure.code)
-                raise _explained(failure, [*agreeing, node])
+                raise _explained(failure, agreeing, believed=True)
         elif self._refused and failure.code in NOT_KNOWN:
             # Whoever made a mistake need not wait for nodes that are down to learn of it.
             self._silent.add(node.address)
@@ -172,15 +180,20 @@ def _same(one: LedgerError, other: LedgerError) -> bool:
     return one.code is other.code and isinstance(one, NoEffect) == isinstance(other, NoEffect)
 
 
-def _explained(refusal: LedgerError, by: Sequence[Node]) -> LedgerError:
+def _say_so(nodes: Sequence[Node]) -> str:
+    names = " and ".join(str(node.endpoint) for node in nodes)
+    return f"{names} say so" if len(nodes) > 1 else f"{names} says so"
+
+
+def _explained(refusal: LedgerError, by: Sequence[Node], *, believed: bool) -> LedgerError:
     """The refusal, and whose clock is wrong when it is about that."""
     if refusal.code is not Code.TOKEN_EXPIRED:
         return refusal
-    names = " and ".join(str(node.endpoint) for node in by)
+    theirs = "their clocks are" if len(by) > 1 else "its clock is"
     whose = (
-        f"{names} say so: this machine's clock is wrong"
-        if len(by) > 1
-        else f"only {names} says so: its clock is wrong, or this machine's"
+        f"{_say_so(by)}: this machine's clock is wrong"
+        if believed
+        else f"only {_say_so(by)}: {theirs} wrong, or this machine's"
     )
     return LedgerError(refusal.code, f"{refusal.detail}; {whose}")
 

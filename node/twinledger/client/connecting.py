@@ -7,7 +7,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
-from twinledger.client.agreement import ask_all, needed
+from twinledger.client.agreement import ask_all
 from twinledger.client.attempts import LATE_SECONDS, Deadline
 from twinledger.client.consortium_records import Consortium, ask_consortium
 from twinledger.client.failures import MISTAKEN, RETRYABLE
@@ -207,7 +207,7 @@ class Connecting:
 
         heard = await ask_all(session, read, min(deadline.remaining, LATE_SECONDS))
         # So many say the same, or more, that an honest node is among them.
-        least = needed(len(session.nodes.addresses))
+        least = session.nodes.needed
         times = sorted((each.answer[0] for each in heard), reverse=True)[least - 1 :] or [0]
         lifetimes = sorted(each.answer[1] for each in heard)[:least] or [LIFETIME_US]
         session.time.claim(times[0], lifetimes[-1])

@@ -133,7 +133,7 @@ async def resuming(
     """Checked messages of a stream that is opened again, at the next node, whenever one fails.
 
     Raises:
-        LedgerError: no node has served the stream for the client's timeout, or two refuse it.
+        LedgerError: no node has served the stream for the client's timeout, or enough refuse.
     """
     pauses, refusals = Pauses(session.nodes), Refusals(session.nodes)
     deadline: Deadline | None = None

@@ -57,6 +57,11 @@ PATIENCE_SECONDS: Final = 3.0
 """The same for a node that somebody chose, however far it is."""
 
 
+def needed(members: int) -> int:
+    """The members that must say the same: more than may lie, and two where there are two."""
+    return min(members, max(2, (members - 1) // 3 + 1))
+
+
 def endpoints_of(profile: Profile) -> list[Endpoint]:
     """The ways to the nodes of a profile, in the order they are tried.
 
@@ -312,6 +317,17 @@ class Nodes:
     def owner(self, node: Node) -> str:
         """The member whose node it is; where that is not known, each node is its own."""
         return self._members.get(node.address, node.address)
+
+    @property
+    def owners(self) -> set[str]:
+        """The members that this client can ask."""
+        return {self._members.get(address, address) for address in self.addresses}
+
+    @property
+    def needed(self) -> int:
+        """How many members must say the same; all that this client can ask, if they are fewer."""
+        known = len(self.owners)
+        return min(known, needed(len(set(self._members.values())) or known))
 
     def reached(self, node: Node) -> int:
         """The height that `node` is known to have executed."""

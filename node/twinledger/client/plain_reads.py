@@ -190,7 +190,7 @@ async def read_block(node: Node, seconds: float, height: int) -> Block:
 async def get_transaction(
     session: Session, transaction_id: bytes, timeout_seconds: float | None, settled: Settle
 ) -> TransactionStatus:
-    """What is known of a transaction; that there is no receipt takes two nodes."""
+    """What is known of a transaction; that there is no receipt takes several nodes."""
     request = building.request(
         ledger_service_pb2.GetTransactionRequest, transaction_id=transaction_id
     )

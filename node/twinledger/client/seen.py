@@ -1,16 +1,13 @@
 """How far a client has seen the ledger come: it never reads from before, whichever node answers.
 
 Some heights come from receipts that nothing proves yet. A node that makes one up must not keep the
-client from reading: a height is given up when two others say that a majority of the nodes has not
-come so far. Nodes that are only late do not say so, nor do those that know of no leader.
+client from reading: a height is given up when enough members say that a majority of the nodes has
+not come so far. Nodes that are only late do not say so, nor do those that know of no leader.
 """
 
 import logging
-from typing import Final
 
 from twinledger.client.nodes import Endpoint
-
-_WITNESSES: Final = 2
 
 _logger = logging.getLogger(__name__)
 
@@ -41,18 +38,18 @@ class Seen:
             self.height, self._source = height, source
             self._below.clear()
 
-    def doubt(self, node: Endpoint, height: int, others: int) -> None:
+    def doubt(self, member: str, height: int, needed: int) -> None:
         """Notes how far a majority has come, and gives up a height above when enough nodes say so.
 
         Args:
-            node: The node that says so.
+            member: The member whose node says so.
             height: What it answers to `GetReadHeight`.
-            others: How many nodes this client knows besides the one that claimed more.
+            needed: How many members must say so; 0 when there is no other member to ask.
         """
         if self.height <= max(self._proven, height):
             return
-        self._below[node.address] = height
-        if len(self._below) >= min(_WITNESSES, others) > 0:
+        self._below[member] = height
+        if len(self._below) >= needed > 0:
             below = max(self._proven, *self._below.values())
             text = "%s claimed height %d, but the ledger has only come to %d"
             _logger.warning(text, self._source, self.height, below)

@@ -132,7 +132,8 @@ class Session:
         request, claimed = ledger_service_pb2.GetReadHeightRequest(), self.seen.height
         newest = (await node.ledger.GetReadHeight(request, timeout=LATE_SECONDS)).height
         if self.seen.height == claimed:  # else a block came after the answer
-            self.seen.doubt(node.endpoint, newest, len(self.nodes.addresses) - 1)
+            others = len(self.nodes.owners) - 1  # besides the member that claimed more
+            self.seen.doubt(self.nodes.owner(node), newest, min(self.nodes.needed, others))
 
     async def submit(
         self,

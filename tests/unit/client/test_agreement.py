@@ -11,9 +11,9 @@ from tests.unit.consortium.governed import World
 from tests.unit.ledger.refusals import refused
 from twinledger.client import Identity, Ledger, agreement, connect, connecting, verified_reads
 from twinledger.client import session as session_module
-from twinledger.client.agreement import Agreed, agreed, needed
+from twinledger.client.agreement import Agreed, agreed
 from twinledger.client.governance import Governed, read_proposals
-from twinledger.client.nodes import Endpoint, Node, Nodes
+from twinledger.client.nodes import Endpoint, Node, Nodes, needed
 from twinledger.client.read_tokens import ReadTokens
 from twinledger.client.session import Session
 from twinledger.consensus import NodeId

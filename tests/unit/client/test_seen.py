@@ -3,40 +3,40 @@
 from twinledger.client.nodes import Endpoint
 from twinledger.client.seen import Seen
 
-TELLER, ONE, OTHER = (Endpoint(f"127.0.0.1:{port}") for port in (1, 2, 3))
+TELLER, ONE, OTHER = "maker", "plant", "utility"
 
 
 def told(height: int) -> Seen:
     seen = Seen()
-    seen.take(height, TELLER)
+    seen.take(height, Endpoint("127.0.0.1:1"))
     return seen
 
 
 def test_a_height_that_two_others_do_not_know_of_is_given_up() -> None:
     seen = told(1_000_000)
-    seen.doubt(ONE, 812, others=3)
-    seen.doubt(ONE, 815, others=3)
+    seen.doubt(ONE, 812, needed=2)
+    seen.doubt(ONE, 815, needed=2)
     assert seen.height == 1_000_000
-    seen.doubt(OTHER, 816, others=3)
+    seen.doubt(OTHER, 816, needed=2)
     assert seen.height == 816
 
 
 def test_a_height_that_a_majority_has_reached_is_kept() -> None:
     seen = told(1_000)
     for node in (ONE, OTHER):
-        seen.doubt(node, 1_000, others=3)
+        seen.doubt(node, 1_000, needed=2)
     assert seen.height == 1_000
 
 
 def test_of_two_nodes_the_other_one_is_enough() -> None:
     seen = told(1_000)
-    seen.doubt(ONE, 812, others=1)
+    seen.doubt(ONE, 812, needed=1)
     assert seen.height == 812
 
 
 def test_the_only_node_is_not_held_against_itself() -> None:
     seen = told(1_000)
-    seen.doubt(TELLER, 812, others=0)
+    seen.doubt(TELLER, 812, needed=0)
     assert seen.height == 1_000
 
 
@@ -44,5 +44,5 @@ def test_what_is_proven_is_never_given_up() -> None:
     seen = told(1_000)
     seen.prove(900)
     for node in (ONE, OTHER, ONE, OTHER):
-        seen.doubt(node, 812, others=3)
+        seen.doubt(node, 812, needed=2)
     assert seen.height == 900
