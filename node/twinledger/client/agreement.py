@@ -84,9 +84,10 @@ async def ask_all(
     """What one node of each member answers; nothing of those that are silent or refuse."""
 
     async def ask(ways: list[Node]) -> tuple[str, Agreed[Answer]] | None:
+        deadline = Deadline(seconds)  # for the node, not for each of its certificates
         for node in ways:
             try:
-                height, answer = await read(node, seconds)
+                height, answer = await read(node, deadline.remaining)
             except Exception as error:  # noqa: BLE001 - an answer may lead to anything
                 _logger.debug("%s gives no answer that counts: %s", node.endpoint, error)
                 continue

@@ -6,12 +6,22 @@ from typing import Any, cast
 
 import pytest
 
+from tests.transport_keys import credential
+from tests.unit.client.clock import put_into
 from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from tests.unit.ledger.refusals import refused
-from twinledger.client import Identity, Ledger, agreement, connect, connecting, verified_reads
+from twinledger.client import (
+    Identity,
+    Ledger,
+    agreement,
+    attempts,
+    connect,
+    connecting,
+    verified_reads,
+)
 from twinledger.client import session as session_module
-from twinledger.client.agreement import Agreed, agreed
+from twinledger.client.agreement import Agreed, agreed, ask_all
 from twinledger.client.governance import Governed, read_proposals
 from twinledger.client.nodes import Endpoint, Node, Nodes, needed
 from twinledger.client.read_tokens import ReadTokens
@@ -133,3 +143,22 @@ async def test_a_height_that_one_node_made_up_keeps_nobody_from_governing(
         session = ledger._session
         session.seen.take(2**60, session.nodes.current.endpoint)
         assert len((await agreed(session, 3, read_proposals)).nodes) >= 2
+
+
+@looped
+async def test_a_silent_node_is_waited_for_once_however_many_certificates_it_has(
+    monkeypatch,
+) -> None:
+    clock, waited = put_into(attempts, monkeypatch), list[float]()
+
+    async def silent(node: Node, seconds: float) -> Told:
+        waited.append(seconds)
+        clock.put_forward(seconds)
+        raise LedgerError(Code.CONNECTION_LOST, node.address)
+
+    async with session_of(1) as session:
+        session.nodes.follow(
+            Endpoint("127.0.0.1:1", credential("n1").certificate) for _ in range(2)
+        )
+        assert await ask_all(session, silent, 3.0) == []
+    assert sum(waited) <= 3.0
