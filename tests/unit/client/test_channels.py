@@ -5,6 +5,9 @@ import socket
 import time
 from contextlib import suppress
 
+from scripts.benchmark.links import Link
+from tests.transport_keys import credential
+from tests.unit.client.fake_node import FakeLedger, FakeNode
 from tests.unit.client.looped import looped
 from twinledger.client.channels import open_channel
 
@@ -26,3 +29,19 @@ async def test_a_connection_may_take_four_long_round_trips_to_come_up() -> None:
                     pass
     # On a busy machine it can only take longer until the client gives up.
     assert time.monotonic() - began_s > 4 * ROUND_TRIP_S
+
+
+@looped
+async def test_a_tls_connection_comes_up_over_a_long_link() -> None:
+    own = credential("node-1")
+    node = FakeNode(FakeLedger(), (own,))
+    link = Link(node.address)
+    link.slow(ROUND_TRIP_S / 2)
+    await link.start()
+    try:
+        async with open_channel(link.address, own.certificate) as channel:
+            # A try that a busy machine spoils is repeated. With too little patience none succeeds.
+            await channel.channel_ready()
+    finally:
+        await link.stop()
+        node.stop()

@@ -280,6 +280,15 @@ def test_limits_change_as_rules_do():
             world.propose("a", ChangeRules((), limits))
 
 
+@pytest.mark.parametrize("lifetime_us", [1_000_000, 299_999_999])
+def test_a_lifetime_shorter_than_clients_sign_for_is_neither_planned_nor_proposed(lifetime_us: int):
+    world, change = World.of(3), ChangeRules((), (("max_lifetime_us", lifetime_us),))
+    with refused(Code.BAD_PROPOSAL, "max_lifetime_us is from"):
+        plan(world.consortium, GENESIS_PROTOCOL, change, 1)
+    with refused(Code.BAD_PROPOSAL, "max_lifetime_us is from"):
+        world.propose("a", change)
+
+
 def test_a_newcomer_shares_nothing_with_anybody():
     world = World.of(3)
     with refused(Code.MEMBER_CONFLICT, "member 'b'"):
