@@ -876,6 +876,8 @@ def moved_on(standing, claim, head):
     found = set_of_record(claim["consortium"], check_inclusion(head, claim["block"]))
     need(found["number"] - standing["set"]["number"] in (0, 1), "PROOF_MEMBERS")
     need(found["epoch"] == standing["set"]["epoch"], "PROOF_MEMBERS")
+    if head == standing["head"]:
+        return standing
     return {**standing, "head": head, "set": found, "before": standing["set"]}
 
 

@@ -23,7 +23,7 @@ from twinledger.consortium.witnesses import (
     check_certificate,
     witness_set,
 )
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.checkpoint import Checkpoint, head_of, origin_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.history_proof import decode_way, verify_consistency, verify_inclusion
@@ -112,7 +112,15 @@ def certified_last(standing: Standing, shown: ShownHead, changed: bool) -> Certi
     """
     try:
         certificate = certified(standing, shown)
-    except LedgerError:
+    except LedgerError as error:
+        if not changed and standing.before is None and _is_trusted_head(standing, shown):
+            # It cannot pass unchecked: a proof also tells who signed, and when.
+            detail = (
+                f"{error.detail}; if the trusted head's newest block changed the witnesses, its "
+                "file does not tell who signed before: ask again after the next block, or begin at "
+                "an earlier head"
+            )
+            raise LedgerError(error.code, detail) from None
         if changed or standing.before is None:
             raise
         again = check_certificate(shown.certificate, standing.before, standing.origin)
@@ -122,6 +130,13 @@ def certified_last(standing: Standing, shown: ShownHead, changed: bool) -> Certi
     if changed and certificate.checkpoint.size == standing.size:
         raise LedgerError(Code.PROOF_MEMBERS, "the head does not lie beyond the last change")
     return certificate
+
+
+def _is_trusted_head(standing: Standing, shown: ShownHead) -> bool:
+    try:
+        return not shown.consistency and head_of(shown.certificate) == standing.head
+    except LedgerError:
+        return False
 
 
 def included(head: Checkpoint, shown: ShownBlock) -> BlockHeader:

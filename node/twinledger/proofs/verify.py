@@ -273,5 +273,7 @@ def _moved_on(standing: Standing, claim: HeadClaim, told: Told, head: Checkpoint
     passed = consortium.set_number - standing.consortium.set_number
     if passed not in (0, 1) or consortium.epoch != standing.consortium.epoch:
         raise LedgerError(Code.PROOF_MEMBERS, "a change of the witnesses is missing")
+    if head == standing.head:
+        return standing  # with the witnesses that certified it, which may not be those after it
     before = set_of(standing.consortium)
     return replace(standing, head=head, consortium=consortium, before=before)

@@ -13,6 +13,7 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.trees import MemoryHistory
 from tests.unit.ledger.wire import create, set_, update
 from tests.unit.proofs.cases import PUMP, Case, cases, transaction_id, world
+from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict
 from tests.unit.proofs.world import World, witness_key
 from twinledger.consortium.witnesses import certify, witness_set
 from twinledger.ledger.checkpoint import Checkpoint, origin_of
@@ -93,6 +94,37 @@ def test_the_head_that_ends_at_a_change_is_certified_by_the_set_before():
     later = found.builder()
     proven = verify(later.bundle(later.head_claim(), trusted.size), trusted=trusted)
     assert "maker/maker-2" in [name for name, _ in proven.signers]
+
+
+def ending_at_a_new_key() -> World:
+    chain = World()
+    chain.append()
+    chain.change_witness_key("maker")
+    return chain
+
+
+def head_proof(chain: World, trusted_size: int = 0) -> bytes:
+    builder = chain.builder()
+    return builder.bundle(builder.head_claim(), trusted_size)
+
+
+def test_proving_the_trusted_head_again_does_not_forget_who_certified_it():
+    chain = ending_at_a_new_key()
+    file, again = head_proof(chain), head_proof(chain, chain.size)
+    ours, theirs = trusted_head(file), REFERENCE.trusted_head(file)
+    assert verify(again, trusted=ours).trusted == ours
+    assert REFERENCE.verify(again, None, theirs) == theirs
+
+
+def test_a_trusted_file_that_lacks_the_witnesses_of_its_head_serves_from_the_next_block_on():
+    chain = ending_at_a_new_key()
+    file, size = head_proof(chain, chain.size - 1), chain.size
+    with refused(Code.CERTIFICATE_INVALID, "ask again after the next block"):
+        verify(head_proof(chain, size), trusted=trusted_head(file))
+    assert reference_verdict(head_proof(chain, size), None, file) == "CERTIFICATE_INVALID"
+    chain.append()
+    verify(head_proof(chain, size), trusted=trusted_head(file))
+    assert reference_verdict(head_proof(chain, size), None, file) == "PROVEN"
 
 
 def test_a_head_at_the_last_change_itself_is_not_shown_as_one_after_it():
