@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from twinledger.client.failures import NoEffect
 from twinledger.client.receipts import Receipt, TransactionStatus
 from twinledger.client.transactions import TRANSACTION_BYTES_MAX, SignedTransaction
 from twinledger.ledger.errors import Code, LedgerError
@@ -157,6 +158,9 @@ class Window:
     def refused(self, item: Item, refusal: LedgerError) -> None:
         """It is to be sent again by other means: it neither waits nor is in flight."""
         item.in_flight = False
+        if isinstance(refusal, NoEffect):
+            # It must not become the outcome if time runs out while the others are asked.
+            refusal = LedgerError(refusal.code, f"{refusal.detail}; only one node says so")
         item.refusal = refusal
 
     def queue_again(self, item: Item) -> None:

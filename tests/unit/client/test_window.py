@@ -3,7 +3,7 @@
 import pytest
 
 from twinledger.client import Code, LedgerError, OutcomeUnknown, SignedTransaction
-from twinledger.client.failures import NotReached, NotTaken
+from twinledger.client.failures import Expired, NotReached, NotTaken
 from twinledger.client.transactions import TRANSACTION_BYTES_MAX, Deliveries
 from twinledger.client.window import Window
 
@@ -135,6 +135,15 @@ def test_a_refusal_that_leaves_the_outcome_open_is_remembered_as_such() -> None:
     (item,) = made.next_message()
     item.transaction.deliveries.end(LedgerError(Code.OUTCOME_UNKNOWN))
     made.refused(item, LedgerError(Code.OUTCOME_UNKNOWN))
+    made.give_up(10.0, GONE)
+    (outcome,) = made.take()
+    assert isinstance(outcome.error, OutcomeUnknown)
+
+
+def test_no_effect_is_no_outcome_when_time_runs_out_before_others_say_it_too() -> None:
+    made = window(1)
+    (item,) = made.next_message()
+    made.refused(item, Expired("transaction 00"))
     made.give_up(10.0, GONE)
     (outcome,) = made.take()
     assert isinstance(outcome.error, OutcomeUnknown)
