@@ -93,3 +93,8 @@ def test_who_soon_believes_a_few_signers_is_led_by_the_liar(
 ) -> None:
     monkeypatch.setattr(believing, "_BEHIND_AFTER", 2)
     assert hunt(range(100)) in {"terms", "leaders"}
+
+
+def test_the_time_that_a_node_led_is_no_time_without_a_leader() -> None:
+    """Else n1 believes two signers of four here, 22 election timeouts after it led."""
+    run(920053, 4, EVENTS, liar=Lies.VOTES)

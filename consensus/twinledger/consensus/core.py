@@ -108,7 +108,7 @@ class Core:
     loyal_until: int = 0
     """Until then this node helps nobody to begin another term."""
     followed_at: int = 0
-    """When it last heard from a leader."""
+    """When it last heard from a leader, or led."""
     tried: tuple[NodeId, int] | None = None
     """Who began the term or got our vote, and until when it is the turn of others."""
     yielded: set[NodeId] = field(default_factory=set)

@@ -8,6 +8,7 @@ from twinledger.consensus.types import NodeId
 
 def tick(core: Core) -> None:
     """Let time pass for a leader: pulse, and step down when no quorum answers any more."""
+    core.followed_at = core.now
     for peer, progress in core.peers.items():
         progress.tick(core.log.last_index, distance.patience(core, peer, round_trips=1))
     if not quorum_active(core):
