@@ -194,7 +194,7 @@ async def get_transaction(
     request = building.request(
         ledger_service_pb2.GetTransactionRequest, transaction_id=transaction_id
     )
-    statuses: list[TransactionStatus] = []
+    stages: dict[str, Stage] = {}  # by member
 
     async def attempt(node: Node, seconds: float) -> TransactionStatus:
         response = await node.ledger.GetTransaction(request, timeout=seconds)
@@ -204,7 +204,7 @@ async def get_transaction(
         if status.receipt is None:
             if status.stage not in _WITHOUT_RECEIPT:
                 raise LedgerError(Code.ANSWER_UNPROVEN, f"{status.stage} without a receipt")
-            statuses.append(status)
+            stages[session.nodes.owner(node)] = status.stage
             raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
         status = await settled(status, seconds)
         session.note(status.receipt, node)
@@ -213,11 +213,14 @@ async def get_transaction(
     try:
         return await session.read(attempt, timeout_seconds)
     except LedgerError as error:
-        if error.code is not Code.TRANSACTION_NOT_FOUND or not statuses:
+        if error.code is not Code.TRANSACTION_NOT_FOUND or not stages:
             raise
-        # One may wait at the node that took it and be unknown to the others.
-        return max(statuses, key=lambda each: _WITHOUT_RECEIPT.index(each.stage))
+    # Whoever reads EXPIRED signs the same order anew, so one liar must not be enough for it.
+    if [*stages.values()].count(Stage.EXPIRED) >= session.nodes.needed:
+        return TransactionStatus(transaction_id, Stage.EXPIRED, None)
+    # One may wait at the node that took it and be unknown to the others.
+    waits = Stage.PENDING in stages.values()
+    return TransactionStatus(transaction_id, Stage.PENDING if waits else Stage.UNKNOWN, None)
 
 
 _WITHOUT_RECEIPT: Final = (Stage.UNKNOWN, Stage.PENDING, Stage.EXPIRED)
-"""Stages without a receipt, the least informative first."""

@@ -175,6 +175,20 @@ async def test_a_transaction_that_one_node_does_not_know_is_asked_of_the_next(
         assert (await ledger.transaction(bytes(32))).stage is Stage.UNKNOWN
 
 
+@looped
+async def test_one_node_alone_does_not_make_a_transaction_expired(
+    nodes: Nodes, identity: Identity
+) -> None:
+    expired = pb.TransactionStatus(transaction_id=bytes(32), stage=pb.STAGE_EXPIRED)
+    both = nodes(2)
+    async with connected(*both, identity=identity) as ledger:
+        both[0].statuses.append(expired)
+        assert (await ledger.transaction(bytes(32))).stage is Stage.UNKNOWN
+        for node in both:
+            node.statuses.append(expired)
+        assert (await ledger.transaction(bytes(32))).stage is Stage.EXPIRED
+
+
 class Boasting(FakeNode):
     """Its receipts speak of a height that no chain will ever have."""
 
