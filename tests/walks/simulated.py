@@ -14,6 +14,7 @@ import shlex
 import shutil
 import tempfile
 import time
+import tomllib
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import (
     AbstractAsyncContextManager,
@@ -44,6 +45,7 @@ from twinledger.client.proofs import TrustedHead
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.rules import default_quorum
 from twinledger.devnet import creation
@@ -498,11 +500,7 @@ class SimulatedWorld:
         self.until(lambda: all(site.node for site in self.up), "all nodes are up")
         self._read_on()  # while some may still be behind
         self._certified()
-        for site in self.up:
-            try:
-                self.run(self.write_and_read(site))
-            except LedgerError as error:
-                raise AssertionError(f"a new client of {site.node_id}: {error}") from error
+        self.run(self.write_and_read(*self.up))
         self._certified()
         self.until(self._clocks_are_named, "all nodes name the wrong clocks, and no others")
         self._look_for_faults()
@@ -541,12 +539,18 @@ class SimulatedWorld:
             changes = [op.create_twin(TWIN, [op.set_property("count", 1)]), allowed]
         self._written.append((await ledger.submit(*changes, certified=certified)).transaction_id)
 
-    async def write_and_read(self, site: Site) -> None:
-        """Write through one node, and read there that no write was lost or doubled."""
-        async with self.client(site) as ledger:
-            await self.write(ledger)
-            (count,) = (each.value for each in (await ledger.twins.get(TWIN)).properties)
-            assert count == len(self._written), f"{count!r} of {len(self._written)} writes count"
+    async def write_and_read(self, *sites: Site) -> None:
+        """Write through these nodes at once, and read at each that no write was lost or doubled."""
+        async with AsyncExitStack() as stack:
+            ledgers = [await stack.enter_async_context(self.client(site)) for site in sites]
+            if not self._written:
+                await self.write(ledgers[0])
+            await asyncio.gather(*map(self.write, ledgers))
+            await asyncio.gather(*(ledger.linearize() for ledger in ledgers))
+            for site, ledger in zip(sites, ledgers, strict=True):
+                (count,) = (each.value for each in (await ledger.twins.get(TWIN)).properties)
+                written = len(self._written)
+                assert count == written, f"{site.node_id} counts {count!r} of {written} writes"
 
     def _shown(self) -> dict[str, tuple[str, int, int]]:
         """Of each node that is up: its newest block, the height, and the certified one."""
@@ -665,6 +669,8 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
         (JoinFile, "parse"),
         (RecoveryFile, "parse"),
         (Configuration, "decode"),
+        (Consortium, "decode"),
+        (tomllib, "loads"),
         (preparation, "prepare"),
         (standing, "read_genesis"),
         (verify, "head_from_genesis"),
