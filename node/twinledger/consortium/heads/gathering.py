@@ -24,6 +24,7 @@ from typing import Final, TypeAlias
 from twinledger.consortium.heads.checks import Check, Purpose
 from twinledger.consortium.heads.claims import Claims, Head, head_of
 from twinledger.consortium.heads.roots import OwnHeads
+from twinledger.consortium.rules import default_quorum
 from twinledger.consortium.witnesses import (
     Certificate,
     Witness,
@@ -132,7 +133,8 @@ class Gathering:
                 newest = max(kept)
                 member = kept[newest].name.partition("/")[0]
                 sizes[member] = max(newest[0], sizes.get(member, 0))
-        may_lie = len(self.latest.seats) - self.latest.quorum
+        members = len(self.latest.seats)
+        may_lie = members - default_quorum(members)  # no fewer because a rule raises the quorum
         largest = sorted(sizes.values(), reverse=True)
         return largest[may_lie] if may_lie < len(largest) else 0
 

@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
@@ -353,3 +354,12 @@ def test_how_far_the_others_are_is_known_as_soon_as_more_say_so_than_may_lie(nod
     assert behind.keeper.gathering.agreed_size() == 0
     behind.receive([signed(2, nodes[2].branch.head(8))], 2)
     assert behind.keeper.gathering.agreed_size() == 8
+
+
+def test_a_higher_quorum_does_not_let_fewer_members_say_how_far_the_ledger_is(nodes):
+    """Up to there blocks are taken whatever their time is, and block time never falls."""
+    branch = nodes[0].branch
+    behind = Honest.start(0, "a", replace(witnesses(*range(7)), quorum=6))
+    for liar in (1, 2):
+        behind.receive([signed(liar, branch.head(1_000))], liar)
+    assert behind.keeper.gathering.agreed_size() == 0
