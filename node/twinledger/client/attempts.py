@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar, cast
 
-from twinledger.client.failures import HELD, NOT_KNOWN, RETRYABLE, NoEffect, NotReached, from_answer
+from twinledger.client.failures import HELD, NOT_KNOWN, RETRYABLE, NoEffect, from_answer
 from twinledger.client.nodes import Node, Nodes
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -81,11 +81,11 @@ class Pauses:
 class Refusals:
     """Who refused a request for good; too few are not believed while another can be asked."""
 
-    __slots__ = ("_lost", "_nodes", "_refused", "_silent")
+    __slots__ = ("_nodes", "_refused", "_silent", "_undecided")
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
-        self._lost: set[str] = set()
+        self._undecided: set[str] = set()
         self._refused: dict[Node, LedgerError] = {}
         self._silent: set[str] = set()
 
@@ -96,8 +96,8 @@ class Refusals:
         if by is None:
             return None
         refusal, agreeing = self._refused[by], self._agreeing(by)
-        if isinstance(refusal, NoEffect) and self._lost - {node.address for node in agreeing}:
-            # One that was sent the transaction too, and whose answer is lost, may know better.
+        if isinstance(refusal, NoEffect) and self._undecided - {node.address for node in agreeing}:
+            # One that is silent or busy may have the transaction, or get it from a liar later.
             return LedgerError(refusal.code, f"{refusal.detail}; only {_say_so(agreeing)}")
         return _explained(refusal, agreeing, believed=False)
 
@@ -141,8 +141,8 @@ class Refusals:
             LedgerError: the failure, when trying again cannot help and enough members gave
                 the same.
         """
-        if failure.code in NOT_KNOWN and not isinstance(failure, NotReached):
-            self._lost.add(node.address)
+        if failure.code in RETRYABLE:
+            self._undecided.add(node.address)
         if failure.code not in RETRYABLE:
             self._refused[node] = failure
             agreeing = self._agreeing(node)
@@ -165,7 +165,7 @@ class Refusals:
                 self._nodes.leave(node)
         self._refused.clear()
         self._silent.clear()
-        self._lost.clear()
+        self._undecided.clear()
 
 
 def _depth(refusal: LedgerError) -> int:
