@@ -111,14 +111,14 @@ class Connection:
         return asyncio.run(connected())
 
     def run_up_to_date(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
-        """Like `run`, with reads that see all that any client was told before.
+        """Like `run`, with reads that see all that several members' nodes have executed.
 
         For a command that makes a transaction of what it reads: its node may be a moment behind
-        the one that served the previous command. It takes a leader, as the transaction does.
+        the one that served the previous command. Or it lies, to block a vote against it.
         """
 
         async def up_to_date(ledger: Ledger) -> Result:
-            await ledger.linearize()
+            await ledger.catch_up()
             return await work(ledger)
 
         return self.run(up_to_date)

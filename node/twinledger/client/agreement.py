@@ -12,10 +12,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
+import grpc.aio
+
 from twinledger.client.attempts import Deadline
+from twinledger.client.failures import end_if_cancelled
 from twinledger.client.nodes import Node, needed
 from twinledger.client.session import Session
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
 
 Answer = TypeVar("Answer")
 
@@ -76,6 +80,29 @@ async def agreed(
             said = f"{least} of {members} must, and these do: {who}"
             raise LedgerError(Code.NOT_AGREED, said)
         await asyncio.sleep(_PAUSE_SECONDS)
+
+
+async def executed_height(session: Session) -> int:
+    """The greatest height that more members have executed than may lie; 0 if too few answer.
+
+    Each node first executes what its leader confirms. It answers without that, too: a leader may
+    confirm nothing, or a height that never comes.
+    """
+
+    async def read(node: Node, seconds: float) -> tuple[int, None]:
+        deadline, patience = Deadline(seconds), Deadline(seconds * 2 / 3)
+        try:
+            asked = node.ledger.GetReadHeight(GetReadHeightRequest(), timeout=patience.remaining)
+            request = GetHeadRequest(min_height=(await asked).height)
+            head = await node.ledger.GetHead(request, timeout=patience.remaining)
+        except grpc.aio.AioRpcError:
+            end_if_cancelled()
+            head = await node.ledger.GetHead(GetHeadRequest(), timeout=deadline.remaining)
+        return head.height, None
+
+    answers = await ask_all(session, read, min(session.timeout_seconds, _ANSWER_SECONDS))
+    heights, least = sorted(each.height for each in answers), session.nodes.needed
+    return heights[-least] if len(heights) >= least else 0
 
 
 async def ask_all(

@@ -5,6 +5,7 @@ from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Sequence
 from typing import Final
 
 from twinledger.client.access import Access
+from twinledger.client.agreement import executed_height
 from twinledger.client.chain_records import Block, Head, NodeStatus
 from twinledger.client.consortium_records import Consortium
 from twinledger.client.evidence import ListedEvidence, read_evidence
@@ -274,6 +275,16 @@ class Ledger:
             return height
 
         return await self._session.ask(attempt, timeout_seconds)
+
+    async def catch_up(self) -> int:
+        """From now on reads see all that several members' nodes have executed; returns the height.
+
+        Unlike `linearize` it believes no single node, nor can the leader make it fail. But it asks
+        every node, and promises nothing when too few answer within three seconds.
+        """
+        height = await executed_height(self._session)
+        self._session.seen.prove(height)  # an honest node has it: no leader may talk it away
+        return height
 
     def watch(
         self, *twin_ids: str, prefix: str = "", after: Cursor | None = None

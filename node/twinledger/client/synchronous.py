@@ -169,6 +169,10 @@ class SyncLedger:
         """From now on reads see all that anybody was told; see `Ledger.linearize`."""
         return self._thread.run(self._ledger.linearize(timeout_seconds=timeout_seconds))
 
+    def catch_up(self) -> int:
+        """From now on reads see what several members have executed; see `Ledger.catch_up`."""
+        return self._thread.run(self._ledger.catch_up())
+
     def watch(
         self, *twin_ids: str, prefix: str = "", after: Cursor | None = None
     ) -> Iterator[TwinUpdate]:

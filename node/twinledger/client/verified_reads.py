@@ -302,7 +302,8 @@ class VerifiedReads:
             # that has executed it can tell.
             await self._session.await_seen(timeout_seconds)
             standing = await self._light.fresh(0, timeout_seconds, seen=False, anew=True)
-        if self.uncertified_height < standing.size:
+        # One node may deny that anything waits.
+        if max(self.uncertified_height, self._session.seen.height) < standing.size:
             return None
         members = len(standing.consortium.members)
         found = await agreed(self._session, members, read, timeout_seconds)
