@@ -63,6 +63,7 @@ def rotate(
 
     Raises:
         LedgerError: what keeps the record from being changed; then no key was changed either.
+            Or what keeps `drop_old` from being confirmed; then the old keys are deleted.
     """
     folder, node_id = settings.keys.folder, settings.node.id
     passphrase = usual_passphrase(folder)
@@ -76,7 +77,20 @@ def rotate(
     # At once: a node that has not heard of the block yet would sign its votes with a dropped key.
     forget_transports(folder, kept)
     _note(connection, node_id, kept, height)
-    return Rotation(certificate, height, _await_shown(settings, certificate))
+    shown = _await_shown(settings, certificate)
+    if drop_old:
+        _check_dropped(record_of(connection, node_id), certificate)
+    return Rotation(certificate, height, shown)
+
+
+def _check_dropped(record: NodeRecord, certificate: bytes) -> None:
+    """A receipt is one node's word, and that node may be the one that has the leaked key."""
+    if [der for der, _ in record.certificates] != [certificate]:
+        detail = (
+            f"an old certificate of {record.node_id} still counts, in spite of the receipt; "
+            "run this again with --node and a node of another member"
+        )
+        raise LedgerError(Code.ANSWER_UNPROVEN, detail)
 
 
 def renew(settings: Configuration, connection: Connection, *, valid_days: int) -> Rotation:

@@ -1,0 +1,134 @@
+"""What one lying node among whole nodes can do to the commands of other members."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from tests.walks.simulated import SimulatedWorld, Site, simulated
+from tests.walks.virtual_network import Call
+from tests.walks.virtual_time import ON
+from twinledger.client import Code, LedgerError, OutcomeUnknown
+from twinledger.client import operations as op
+from twinledger.consensus import Message
+from twinledger.consensus.messages import ReadRequest
+from twinledger.node.replica import Replica
+from twinledger.node.submission import Expired, Submission
+from twinledger.v1 import ledger_service_pb2 as pb
+
+
+def falsify(monkeypatch: pytest.MonkeyPatch, liar: Site, change: Callable[[Any], None]) -> None:
+    """Have every answer of a node changed on its way to a client."""
+    send, receive = Call._send, Call.__anext__
+
+    def without_waiting(call: Call, request: Any) -> None:
+        if call.channel.address == liar.address and isinstance(request, pb.ProveRequest):
+            request.settled = False
+        send(call, request)
+
+    async def changed(call: Call) -> Any:
+        answer = await receive(call)
+        if call.channel.address == liar.address:
+            change(answer)
+        return answer
+
+    monkeypatch.setattr(Call, "_send", without_waiting)
+    monkeypatch.setattr(Call, "__anext__", changed)
+
+
+def heights(height: int) -> Callable[[Any], None]:
+    """The lie that the ledger is at this height, and that nothing waits to be certified."""
+
+    def change(answer: Any) -> None:
+        if isinstance(answer, pb.GetReadHeightResponse):
+            answer.height = height
+        if isinstance(answer, pb.GetHeadResponse):
+            answer.height = max(height, answer.height)
+        if isinstance(answer, pb.ProveResponse):
+            answer.uncertified_height = 0
+
+    return change
+
+
+def govern(world: SimulatedWorld, site: Site, first: Site, *words: object) -> None:
+    """Run a command as the admin of `site`, beginning at the node `first`."""
+    profile = world.profile(site.member)
+    world.command("consortium", *words, "--profile", profile, "--node", first.node_id)
+
+
+@pytest.mark.parametrize("asked_first", [False, True])
+def test_a_leader_that_confirms_no_reads_does_not_block_its_removal(
+    monkeypatch: pytest.MonkeyPatch, asked_first: bool
+) -> None:
+    with simulated() as world:
+        world.check()
+        liar, step = world.leader, Replica.step
+        one, two, _ = (site for site in world.up if site is not liar)
+
+        def deaf_to_reads(replica: Replica, message: Message) -> None:
+            if not (replica.leads and isinstance(message, ReadRequest)):
+                step(replica, message)
+
+        monkeypatch.setattr(Replica, "step", deaf_to_reads)
+        falsify(monkeypatch, liar, heights(2**60))
+        govern(world, one, liar if asked_first else one, "propose", "remove", liar.member)
+        govern(world, two, liar if asked_first else two, "vote", 1, "--approve")
+
+
+@pytest.mark.parametrize("height", [0, 2**60])
+def test_the_nearest_node_cannot_hide_a_proposal_while_nothing_is_certified(
+    monkeypatch: pytest.MonkeyPatch, height: int
+) -> None:
+    with simulated(5) as world:
+        world.check()
+        leader = world.leader
+        liar, voter, *lost = (site for site in world.up if site is not leader)
+        for site in lost:
+            world.end(site, killed=True)
+        govern(world, leader, leader, "propose", "rules", "max_block_transactions=100")
+        world.run(asyncio.sleep(1))
+        falsify(monkeypatch, liar, heights(height))
+        govern(world, voter, liar, "vote", 1, "--approve")
+
+
+def test_one_nodes_word_of_expiry_is_no_outcome_while_the_others_are_busy(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    with simulated() as world:
+        world.check()
+        liar = world.leader
+
+        def admit(*_: object) -> Expired:
+            if ON.get() is not liar.machine:
+                raise LedgerError(Code.POOL_FULL)
+            return Expired()
+
+        with world.connected(liar, discover=True) as ledger:
+            order = ledger.sign(op.create_twin("order-1"))
+            with monkeypatch.context() as patched:
+                patched.setattr(Submission, "_admit", admit)
+                with pytest.raises(LedgerError) as raised:
+                    world.run(ledger.send(order, timeout_seconds=5))
+            assert world.run(ledger.send(order)).committed  # as the liar can: it has the bytes
+        assert isinstance(raised.value, OutcomeUnknown)
+
+
+def test_a_forged_receipt_does_not_pass_for_a_dropped_key(monkeypatch: pytest.MonkeyPatch) -> None:
+    def forge(answer: Any) -> None:
+        if isinstance(answer, pb.SubmitResponse):
+            status = answer.status
+            status.stage, status.receipt.outcome = pb.STAGE_COMMITTED, "COMMITTED"
+            status.receipt.transaction_id, status.receipt.height = status.transaction_id, 7
+
+    with simulated() as world:
+        world.check()
+        liar, victim = world.leader, world.follower
+        words = ("--config", victim.folder / "node.toml", "--profile", world.profile(victim.member))
+        with monkeypatch.context() as patched:
+            patched.setattr(Submission, "_admit", lambda *_: Expired())
+            falsify(patched, liar, forge)
+            with pytest.raises(AssertionError, match="ANSWER_UNPROVEN"):
+                world.command("node", "rotate-key", "--drop-old", *words, "--node", liar.node_id)
+        world.command("node", "rotate-key", "--drop-old", *words, "--node", liar.node_id)
+        world.check()
