@@ -23,7 +23,10 @@ from twinledger.ledger.governance_operations import (
 )
 
 _SAID: Final = {
-    "PROPOSED": "Proposal {} is made, with your approval. Others vote: consortium vote {}",
+    "PROPOSED": (
+        "Proposal {} is made, with your approval. Others vote: consortium vote {} --approve, or"
+        " --reject"
+    ),
     "VOTED": "The vote on proposal {} is counted; it is still open.",
     "PROPOSAL_PASSED": "Proposal {} has passed and taken effect.",
     "PROPOSAL_REJECTED": "Proposal {} is rejected: it cannot pass any more.",

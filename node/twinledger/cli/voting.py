@@ -54,14 +54,16 @@ def proposals(as_json: bool, connection: Connection) -> None:
     example="twinledger consortium vote 1 --approve --devnet D --as maker/admin",
 )
 @click.argument("number", type=click.IntRange(1))
-@click.option("--approve/--reject", default=None, required=True, help="The vote.")
+@click.option("--approve/--reject", default=None, help="The vote; one of the two is required.")
 @json_option
 @connection_options
-def vote(number: int, approve: bool, as_json: bool, connection: Connection) -> None:
+def vote(number: int, approve: bool | None, as_json: bool, connection: Connection) -> None:
     """Votes on a proposal for your member.
 
     The vote holds for the change that is shown then: if the proposal is another one, it is refused.
     """
+    if approve is None:
+        raise click.UsageError("say --approve or --reject: a vote cannot be taken back")
 
     async def work(ledger: Ledger) -> Receipt:
         found, now = await ledger.proposals(), await ledger.governed()
