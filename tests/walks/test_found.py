@@ -1,13 +1,19 @@
-"""Sequences that once failed in a walk, each at its worst moment."""
+"""Sequences that once failed in a walk or a review, each at its worst moment."""
 
 import asyncio
 from collections.abc import Iterator
+from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
+from click.testing import CliRunner
 
 from tests.walks.simulated import SimulatedWorld, Site, simulated
+from tests.walks.virtual_time import Machine
 from tests.walks.walk import Kind, Step
 from twinledger.cli import key_rotation
+from twinledger.cli.verbs import root
+from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.node_keys import public_transports
 
@@ -128,3 +134,31 @@ def test_a_client_gets_past_a_node_that_does_not_know_its_new_key_yet(world) -> 
         world.run(world.write_and_read(behind))
     with world.connected(behind, discover=True) as ledger:
         world.run(world.write(ledger))
+
+
+def test_a_vote_that_says_neither_yes_nor_no_is_not_cast(world) -> None:
+    propose = ("consortium", "propose", "rules", "max_operations=50")
+    world.command(*propose, "--profile", world.profile("utility"))
+    vote = ("consortium", "vote", 1, "--profile", world.profile("sensors"))
+    with pytest.raises(AssertionError, match="--approve or --reject"):
+        world.command(*vote)
+    world.command(*vote, "--approve")
+
+
+def test_without_a_leader_the_error_says_so_and_blames_no_dead_node(world) -> None:
+    for site in world.up[1:]:
+        world.end(site, killed=True)
+    world.run(asyncio.sleep(5))
+    with world.connected(world.up[0], discover=True) as ledger:
+        for seconds in (5, 10, 30):
+            with pytest.raises(LedgerError, match="NO_LEADER"):
+                world.run(ledger.linearize(timeout_seconds=seconds))
+
+
+def test_the_status_of_a_devnet_says_that_the_callers_clock_is_wrong(world) -> None:
+    caller = replace(world.up[0], machine=Machine("caller", ahead_s=61))
+    with patch.object(NodeProcess, "pid", 1):
+        words = ["devnet", "status", "--dir", str(world.folder)]
+        printed = caller.context().run(CliRunner().invoke, root, words).stderr
+    assert "utility-1 refuses: " in printed
+    assert "61 s ahead of the clocks of most nodes" in printed

@@ -31,7 +31,7 @@ def test_a_world_without_a_quorum_is_found_out() -> None:
         world.check()
         for site in world.up[:2]:
             world.end(site, killed=True)
-        with pytest.raises(AssertionError, match=r"NO_LEADER|CONNECTION_LOST"):
+        with pytest.raises(AssertionError, match="NO_LEADER"):
             world.check()
 
 

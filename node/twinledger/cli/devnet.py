@@ -192,6 +192,9 @@ def _print(layout: Layout, views: list[NodeView], as_json: bool) -> None:
         return
     click.echo(f"chain {layout.chain_id.hex()} in {layout.path}")
     print_table(_COLUMNS, [_row(view) for view in views])
+    for view in views:
+        if view.refusal:
+            click.echo(f"{view.entry.name} refuses: {view.refusal}", err=True)
 
 
 def _row(view: NodeView) -> tuple[object, ...]:

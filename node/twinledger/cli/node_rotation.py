@@ -81,6 +81,8 @@ def rotate_key(
     click.echo(f"Recorded certificate {fingerprint(done.certificate)} in block {done.height}.")
     if done.shown is False:
         click.echo("The node does not show it yet; its log says why.")
+    elif done.shown is None and not renew and not settings.transport.insecure:
+        click.echo("The node does not answer; it takes the new key into use when it runs again.")
 
 
 def _rotate_signing(

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar, cast
 
-from twinledger.client.failures import HELD, NOT_KNOWN, RETRYABLE, NoEffect, from_answer
+from twinledger.client.failures import HELD, NOT_KNOWN, RETRYABLE, NoEffect, NotReached, from_answer
 from twinledger.client.nodes import Node, Nodes
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -281,8 +281,8 @@ class Attempts:
         self.refusals.note(node, failure)
         if failure.code in RETRYABLE:
             self._nodes.leave(node)
-            if self._deadline.remaining:
-                # Of a try that the deadline cut off, the one before it tells more.
+            # An earlier try tells more than one that the deadline cut off, or that reached nobody.
+            if self._deadline.remaining and not (self._failure and isinstance(failure, NotReached)):
                 self._failure = failure
             pause = self._pauses.next(failure)
             if pause and failure.code is Code.CONNECTION_LOST and self.refusals.best is None:

@@ -9,11 +9,13 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client.chain_records import NodeRole, NodeStatus
+from twinledger.client.failures import from_rpc
 from twinledger.client.nodes import Endpoint, Node, endpoints_of
 from twinledger.client.profile import Profile
 from twinledger.client.read_tokens import ReadTokens
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import operator_service_pb2
 
 _ANSWER_SECONDS: Final = 3.0
@@ -29,12 +31,14 @@ class NodeView:
         data_dir: Where it stores.
         pid: Its process; None when it is down.
         status: What it says of itself; None when it does not answer.
+        refusal: Why it refuses to, when a clock is wrong; else empty.
     """
 
     entry: NodeEntry
     data_dir: Path
     pid: int | None
     status: NodeStatus | None
+    refusal: str = ""
 
     @property
     def leads(self) -> bool:
@@ -71,7 +75,10 @@ async def view_nodes(layout: Layout) -> list[NodeView]:
 async def _view(layout: Layout, profile: Profile, tokens: ReadTokens, entry: NodeEntry) -> NodeView:
     folder = layout.node_folder(entry)
     pid = NodeProcess(folder).pid
-    status = await _ask(profile, tokens, entry) if pid is not None else None
+    try:
+        status = await _ask(profile, tokens, entry) if pid is not None else None
+    except LedgerError as error:
+        return NodeView(entry, folder / "data", pid, None, error.message)
     return NodeView(entry, folder / "data", pid, status)
 
 
@@ -96,7 +103,9 @@ async def _ask_at(endpoint: Endpoint, tokens: ReadTokens) -> NodeStatus | None:
     try:
         request = operator_service_pb2.GetStatusRequest()
         response = await node.operator.GetStatus(request, timeout=_ANSWER_SECONDS)
-    except grpc.aio.AioRpcError:
+    except grpc.aio.AioRpcError as error:
+        if (refusal := from_rpc(error, endpoint.address)).code is Code.TOKEN_EXPIRED:
+            raise refusal from error
         return None
     finally:
         await node.channel.close(None)

@@ -17,8 +17,8 @@ CALLERS: dict[Code, Entry] = {
     ),
     Code.TOKEN_EXPIRED: Entry(
         "The call's token does not hold now",
-        "Make it anew, to live for at most a minute. If it is new, a clock is wrong: this machine's"
-        " when several nodes say so, else that node's.",
+        "Set the clock that is wrong: this machine's when several nodes say so"
+        " (docs/operations/time.md). Tokens of your own must be new, and live a minute at most.",
         UNKNOWN_CALLER,
     ),
     Code.TIME_UNCERTAIN: Entry(

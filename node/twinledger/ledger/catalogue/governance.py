@@ -11,7 +11,8 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.BAD_PROPOSAL: Entry(
         "The proposal or the vote is not well-formed",
-        "Build it as proto/twinledger/v1/governance.proto says.",
+        "Keep each number within the range that is named; a program builds the message as"
+        " proto/twinledger/v1/governance.proto says.",
         INVALID,
     ),
     Code.NO_CHANGE: Entry(
