@@ -7,6 +7,7 @@ from functools import partial
 import pytest
 
 from tests.walks.simulated import TWIN, SimulatedWorld, simulated
+from twinledger.client import Ledger
 
 
 @pytest.fixture(params=[0.15, 0.3, 0.6])
@@ -39,6 +40,31 @@ def test_a_follower_forwards_a_write_while_another_is_under_way(world: Simulated
         world.run(asyncio.sleep(world.network.round_trip_s / 5))
         assert round_trips(world, world.write(ledger)) < 2.3
         world.run(first)
+
+
+@pytest.mark.parametrize("what", ["twins", "governed"])
+def test_a_client_reads_while_it_keeps_writing(what: str) -> None:
+    """A read waits for what was written before it began, not for the receipts that keep coming."""
+
+    async def read_while_writing(ledger: Ledger) -> None:
+        async def read() -> None:
+            await asyncio.sleep(1.5)
+            async with asyncio.timeout(10 * world.network.round_trip_s):
+                if what == "governed":
+                    await ledger.governed()
+                else:
+                    await asyncio.gather(*(ledger.twins.get(TWIN) for _ in range(20)))
+
+        async with asyncio.TaskGroup() as group:
+            reading = group.create_task(read())
+            while not reading.done():
+                group.create_task(world.write(ledger))
+                await asyncio.sleep(0.05)
+
+    with simulated(round_trip_s=0.3, tick_ms=20) as world:
+        world.check()
+        with world.connected(world.leader) as ledger:
+            world.run(read_while_writing(ledger))
 
 
 def test_writes_go_on_six_round_trips_and_a_timeout_after_the_leader_died(world) -> None:

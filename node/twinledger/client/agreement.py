@@ -66,11 +66,13 @@ async def agreed(
     """
     seconds = session.timeout_seconds if timeout_seconds is None else timeout_seconds
     deadline, least = Deadline(min(seconds, _AGREE_SECONDS)), needed(members)
+    wanted = session.seen.height
     while True:
         answers = await ask_all(session, read, min(deadline.remaining, _ANSWER_SECONDS))
         alike = _alike(answers, least)
+        wanted = min(wanted, session.seen.height)
         if alike and len(alike.nodes) >= least:
-            if alike.height >= session.seen.height:
+            if alike.height >= wanted:
                 return alike
             # One node may have made that height up: then the others have it given up.
             with suppress(LedgerError):
@@ -78,6 +80,8 @@ async def agreed(
         if deadline.remaining <= _PAUSE_SECONDS:
             who = ", ".join(alike.nodes) if alike else "none"
             said = f"{least} of {members} must, and these do: {who}"
+            if alike and alike.height < wanted:
+                said += f"; they are at height {alike.height}, this client has seen {wanted}"
             raise LedgerError(Code.NOT_AGREED, said)
         await asyncio.sleep(_PAUSE_SECONDS)
 

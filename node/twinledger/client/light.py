@@ -200,10 +200,9 @@ class Light:
     def _least(self, min_height: int, seen: bool) -> int:
         return max(min_height, self._session.seen.height if seen else 0)
 
-    def _serves(self, min_height: int, seen: bool, since: float) -> bool:
+    def _serves(self, least: int, since: float) -> bool:
         """Whether the head is young enough for what began at `since`, and certifies enough."""
         young = self._asked_at > since - FRESH_SECONDS
-        least = self._least(min_height, seen)
         return young and self.standing is not None and self.standing.size > least
 
     async def _move(
@@ -221,12 +220,12 @@ class Light:
             The answer to the question, which saves the round trip of asking for it; None when it
             has to be asked under the head: that one served, or the node refuses to answer.
         """
-        since = time.monotonic()
-        if self._serves(min_height, seen, since):
+        since, least = time.monotonic(), self._least(min_height, seen)
+        if self._serves(least, since):
             return None
         async with self._moving:
             # Who waited takes the head that was asked for meanwhile, however long that took.
-            if self._serves(min_height, seen, since):
+            if self._serves(least, since):
                 return None
             before, asked_at = self.standing, time.monotonic()
             found = await self._newest(before, min_height, timeout_seconds, question, now, seen)

@@ -3,6 +3,9 @@
 Some heights come from receipts that nothing proves yet. A node that makes one up must not keep the
 client from reading: a height is given up when enough members say that a majority of the nodes has
 not come so far. Nodes that are only late do not say so, nor do those that know of no leader.
+
+A read waits for the height at which it began, or for less if that is given up meanwhile. It must
+not wait for more: a client that keeps writing would never get to read.
 """
 
 import logging

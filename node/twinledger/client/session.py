@@ -115,14 +115,16 @@ class Session:
     async def _catch_up(self, node: Node, deadline: Deadline) -> None:
         # The last question has as long as the first: a slow link is no lost connection.
         patience = Deadline(min(deadline.remaining, _CATCH_UP_SECONDS))
-        while self.nodes.reached(node) < self.seen.height:
+        wanted = self.seen.height
+        while self.nodes.reached(node) < wanted:
             timeout = min(deadline.remaining, LATE_SECONDS)
             request = ledger_service_pb2.GetHeadRequest()
             height = (await node.ledger.GetHead(request, timeout=timeout)).height
             self.nodes.note_reached(node, height)
-            if height < self.seen.height:
+            wanted = min(wanted, self.seen.height)
+            if height < wanted:
                 if patience.remaining <= _CATCH_UP_POLL_SECONDS:
-                    detail = f"{node.address} is at {height}, not yet at {self.seen.height}"
+                    detail = f"{node.address} is at {height}, not yet at {wanted}"
                     await self._doubt(node)
                     raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
                 await asyncio.sleep(_CATCH_UP_POLL_SECONDS)

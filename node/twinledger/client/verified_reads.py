@@ -297,13 +297,14 @@ class VerifiedReads:
         if self._light.standing is None and (found := await self._first(read, timeout_seconds)):
             return found
         standing = await self._light.fresh(0, timeout_seconds, seen=False)
-        if self._session.seen.height >= standing.size:
+        wanted = self._session.seen.height
+        if wanted >= standing.size:
             # What this client has seen since may be certified by now, or not for long. Only a node
             # that has executed it can tell.
             await self._session.await_seen(timeout_seconds)
             standing = await self._light.fresh(0, timeout_seconds, seen=False, anew=True)
         # One node may deny that anything waits.
-        if max(self.uncertified_height, self._session.seen.height) < standing.size:
+        if max(self.uncertified_height, min(wanted, self._session.seen.height)) < standing.size:
             return None
         members = len(standing.consortium.members)
         found = await agreed(self._session, members, read, timeout_seconds)

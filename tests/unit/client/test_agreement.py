@@ -96,8 +96,18 @@ async def test_too_few_that_say_the_same_are_named() -> None:
 
 @looped
 async def test_what_lies_behind_the_clients_own_write_is_no_answer() -> None:
-    with refused(Code.NOT_AGREED):
+    with refused(Code.NOT_AGREED, "at height 5, this client has seen 6"):
         await answer((5, "old"), (5, "old"), seen=6)
+
+
+@looped
+async def test_an_answer_need_not_include_what_the_client_wrote_since_it_asked() -> None:
+    async def read(node: Node, _: float) -> Told:
+        session.seen.take(6, node.endpoint)
+        return 5, "true"
+
+    async with session_of(2) as session:
+        assert (await agreed(session, 2, read)).height == 5
 
 
 @looped

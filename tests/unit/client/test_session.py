@@ -50,6 +50,25 @@ async def test_a_node_that_is_behind_says_so_over_a_slow_link_too(
 
 
 @looped
+async def test_a_node_need_not_catch_up_with_what_is_written_during_a_read() -> None:
+    endpoint, tokens = Endpoint("127.0.0.1:1"), ReadTokens(None)
+    session = Session(Nodes([endpoint], tokens), None)
+
+    class Overtaken(FarAway):
+        async def GetHead(self, _: Any, timeout: float) -> GetHeadResponse:
+            answer = GetHeadResponse(height=session.seen.height)
+            session.seen.prove(answer.height + 1)
+            return answer
+
+    services: Any = Overtaken(Clock())
+    session.seen.prove(7)
+    node = replace(Node.at(endpoint, tokens), ledger=services)
+    await session._catch_up(node, Deadline(ATTEMPT_SECONDS))
+    assert session.nodes.reached(node) == 7
+    await node.channel.close(None)
+
+
+@looped
 async def test_a_write_is_not_forgotten_for_answers_that_were_given_before_it() -> None:
     writer, *others = (Endpoint(f"127.0.0.1:{port}") for port in (1, 2, 3))
     tokens, asked = ReadTokens(None), asyncio.Barrier(2)
