@@ -50,8 +50,10 @@ async def story(devnet: Devnet, layout: Layout) -> None:
             for node in upgraded:
                 await devnet.drain(node, WITHIN_S)
                 await start_newer(devnet, node)
-            begins = (await ledger.head()).height + 60
-            await Membership(devnet, ledger).decide(ChangeProtocol(2, begins))
+        # Without load, which could reach that height before the last vote does.
+        begins = (await ledger.head()).height + 60
+        await Membership(devnet, ledger).decide(ChangeProtocol(2, begins))
+        async with load(ledger, accounts, CALLS, "later-"):
             await stopped(devnet, late)
             await until(ledger, begins)
         last = DataFolder.last_exit(layout.node_folder(late) / "data")
