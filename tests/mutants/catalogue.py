@@ -294,7 +294,7 @@ MUTANTS = (
     Mutant(
         "term-gets-no-chance",
         "roles.py",
-        "    core.loyal_until = core.now + ticks // 2\n",
+        "    core.loyal_until = core.now + core.election_ticks // 2\n",
         "",
     ),
     Mutant(
@@ -349,7 +349,7 @@ MUTANTS = (
     Mutant(
         "who-answers-late-holds-up-elections",
         "distance.py",
-        "min(max(least, 3 * max(nearest, default=0) // 2), _SLOWEST * least)",
+        "min(max(least, 3 * max(nearest, default=0) // 2), longest(core))",
         "max(least, 3 * max(nearest, default=0) // 2)",
     ),
     Mutant(

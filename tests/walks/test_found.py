@@ -9,13 +9,15 @@ import pytest
 from click.testing import CliRunner
 
 from tests.walks.simulated import SimulatedWorld, Site, simulated
-from tests.walks.virtual_time import Machine
+from tests.walks.virtual_time import ON, Machine
 from tests.walks.walk import Kind, Step
 from twinledger.cli import key_rotation
 from twinledger.cli.verbs import root
+from twinledger.consensus import election
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.node_keys import public_transports
+from twinledger.node.node_signatures import NodeSignatures, sign_with
 
 
 @pytest.fixture
@@ -60,6 +62,30 @@ def test_its_vote_counts_when_the_leader_dies_before_it_heard_of_it(world) -> No
     rotate(world, site, "--drop-old")
     world.loop.go_on(site.machine)
     world.end(world.leader, killed=True)
+    world.check()
+
+
+def test_a_term_that_began_by_a_dropped_key_does_not_divide_a_bare_majority(world) -> None:
+    """The candidate is in that term alone: the others cannot verify that a quorum consented."""
+    site, timed_out = world.follower, election.timed_out
+    core, (old,) = site.node.parts.replica.core, site.node.foundation.held.held
+    rotate(world, site, "--drop-old")
+    world.check()
+    term, sign = core.term, NodeSignatures.sign
+
+    def with_old_key(signatures: NodeSignatures, statement: bytes) -> bytes:
+        if ON.get() is site.machine:
+            return sign_with(old, signatures.chain_id, statement)
+        return sign(signatures, statement)
+
+    with (
+        patch.object(NodeSignatures, "sign", with_old_key),
+        patch.object(
+            election, "timed_out", lambda each: ON.get() is site.machine and timed_out(each)
+        ),
+    ):
+        world.end(world.leader, killed=True)
+        world.until(lambda: core.term > term, "it begins a term")
     world.check()
 
 

@@ -72,6 +72,15 @@ class Reads:
         return answers
 
 
+@dataclass(frozen=True, slots=True)
+class Candidacy:
+    """A node's last try to be elected: from then on it is the turn of others for some ticks."""
+
+    term: Term
+    at: int
+    ticks: int
+
+
 @dataclass(slots=True)
 class Core:
     """Everything one node knows."""
@@ -109,8 +118,8 @@ class Core:
     """Until then this node helps nobody to begin another term."""
     followed_at: int = 0
     """When it last heard from a leader, or led."""
-    tried: tuple[NodeId, int] | None = None
-    """Who began the term or got our vote, and until when it is the turn of others."""
+    tried: dict[NodeId, Candidacy] = field(default_factory=dict)
+    """Who began a term or got our vote, since this node last heard from a leader."""
     yielded: set[NodeId] = field(default_factory=set)
     """Before whom this node stood back, since it last heard from a leader."""
     doubted: dict[NodeId, int] = field(default_factory=dict)

@@ -16,6 +16,11 @@ _SLOWEST: Final = 8
 wait for a leader without end."""
 
 
+def longest(core: Core) -> int:
+    """Return the most that distance makes of any node's shortest election timeout, in ticks."""
+    return _SLOWEST * core.settings.election_ticks
+
+
 def pace(core: Core, round_trips: Mapping[NodeId, int]) -> None:
     """Take the shortest election timeout that suits the way to a majority without the leader.
 
@@ -30,10 +35,10 @@ def pace(core: Core, round_trips: Mapping[NodeId, int]) -> None:
     enough = without if len(without) >= needed else others
     nearest = sorted([round_trips[node] for node in enough])[:needed]
     least = core.settings.election_ticks
-    core.election_ticks = min(max(least, 3 * max(nearest, default=0) // 2), _SLOWEST * least)
+    core.election_ticks = min(max(least, 3 * max(nearest, default=0) // 2), longest(core))
 
 
 def patience(core: Core, node: NodeId, round_trips: int) -> int:
     """Return how long to wait for what takes so many round trips to a node, in ticks."""
     ticks = core.election_ticks + round_trips * core.round_trips.get(node, 0)
-    return min(ticks, _SLOWEST * core.settings.election_ticks)
+    return min(ticks, longest(core))

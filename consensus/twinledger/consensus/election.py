@@ -126,6 +126,18 @@ def on_pre_vote_request(core: Core, request: PreVoteRequest) -> None:
         _yield_to(core, request)
 
 
+def consent_to_own_term(core: Core, request: PreVoteRequest) -> None:
+    """Let the sender begin the term that we are in already, if we found no leader in it.
+
+    It may be unable to verify how we came here, for a key that signed may count no more. If it
+    needs our consent, neither could ever reach the other's term. No term rises beyond ours by this.
+    """
+    sender, term = request.sender, request.term
+    if core.role is PRE_CANDIDATE and term == core.term and not _had_its_chance(core, sender):
+        signature = _sign(core, Statement.CONSENT, term, sender)
+        core.send(PreVoteResponse(core.node, sender, term, granted=True, signature=signature))
+
+
 def _yield_to(core: Core, request: PreVoteRequest) -> None:
     """Stand back before the better of two who ask at once, else they split the votes.
 
@@ -145,7 +157,8 @@ def _had_its_chance(core: Core, candidate: NodeId) -> bool:
     They all campaign within two election timeouts. So a node that only wants to win, or that nobody
     else can hear, holds up nothing for long.
     """
-    return core.tried is not None and core.tried[0] == candidate and core.now < core.tried[1]
+    last = core.tried.get(candidate)
+    return last is not None and core.now < last.at + last.ticks
 
 
 def on_vote_request(core: Core, request: VoteRequest) -> None:

@@ -36,7 +36,8 @@ def accept_leader(core: Core, sender: NodeId, votes: Mandate | None = None) -> b
             return False
         roles.become_follower(core, sender)
     core.election_elapsed = 0
-    core.followed_at, core.tried = core.now, None
+    core.followed_at = core.now
+    core.tried.clear()
     core.yielded.clear()
     if not core.few_signed:
         core.loyal_until = core.now + core.election_ticks

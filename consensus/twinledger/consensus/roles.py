@@ -6,7 +6,8 @@
 Term and vote change together with the role, so that no caller can forget one of them.
 """
 
-from twinledger.consensus.core import Core, Reads
+from twinledger.consensus import distance
+from twinledger.consensus.core import Candidacy, Core, Reads
 from twinledger.consensus.invariant import invariant
 from twinledger.consensus.mandate import Mandate
 from twinledger.consensus.types import (
@@ -69,7 +70,8 @@ def become_leader(core: Core, votes: Mandate) -> None:
     """Lead the current term."""
     invariant(core.role is CANDIDATE, "only a candidate becomes leader")
     core.role = LEADER
-    core.leader, core.mandate, core.tried = core.node, votes, None
+    core.leader, core.mandate = core.node, votes
+    core.tried.clear()
     _begin(core)
 
 
@@ -87,11 +89,19 @@ def _give_chance(core: Core, candidate: NodeId) -> None:
     """Consent to no next term for a while, and for longer not to one of this candidate.
 
     Else a node that campaigns again and again, and wants to win or not, could keep everybody moving
-    from term to term.
+    from term to term. Its wait doubles with each term that has no leader, until it outlasts the
+    slowest node's: by answering late it can slow down one whose consent the others need.
     """
-    ticks = core.election_ticks
-    core.loyal_until = core.now + ticks // 2
-    core.tried = candidate, core.now + 2 * ticks
+    core.loyal_until = core.now + core.election_ticks // 2
+    ticks = 2 * core.election_ticks
+    if last := core.tried.get(candidate):
+        ticks = (
+            last.ticks if last.term == core.term else 2 * min(last.ticks, distance.longest(core))
+        )
+    core.tried = {
+        node: each for node, each in core.tried.items() if core.configuration.is_voter(node)
+    }
+    core.tried[candidate] = Candidacy(core.term, core.now, ticks)
 
 
 def disown(core: Core, sender: NodeId) -> None:

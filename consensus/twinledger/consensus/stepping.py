@@ -103,6 +103,8 @@ def _answer_past_term(core: Core, message: Message) -> None:
     """
     if isinstance(message, PreVoteRequest | Append | Heartbeat | SnapshotOffer):
         core.send(StaleTerm(core.node, message.sender, core.term, core.mandate))
+    if isinstance(message, PreVoteRequest):
+        election.consent_to_own_term(core, message)
 
 
 def _from_follower(
