@@ -46,7 +46,7 @@ def test_a_follower_forwards_a_write_while_another_is_under_way(world: Simulated
 def test_a_client_reads_while_it_keeps_writing(what: str) -> None:
     """A read waits for what was written before it began, not for the receipts that keep coming."""
 
-    async def read_while_writing(ledger: Ledger) -> None:
+    async def read_while_writing(world: SimulatedWorld, ledger: Ledger) -> None:
         async def read() -> None:
             await asyncio.sleep(1.5)
             async with asyncio.timeout(10 * world.network.round_trip_s):
@@ -64,7 +64,7 @@ def test_a_client_reads_while_it_keeps_writing(what: str) -> None:
     with simulated(round_trip_s=0.3, tick_ms=20) as world:
         world.check()
         with world.connected(world.leader) as ledger:
-            world.run(read_while_writing(ledger))
+            world.run(read_while_writing(world, ledger))
 
 
 def test_writes_go_on_six_round_trips_and_a_timeout_after_the_leader_died(world) -> None:

@@ -2,19 +2,28 @@
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from tests.walks.simulated import SimulatedWorld, Site, simulated
+from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
 from tests.walks.virtual_network import Call
 from tests.walks.virtual_time import ON
 from twinledger.client import Code, LedgerError, OutcomeUnknown
 from twinledger.client import operations as op
-from twinledger.consensus import Message
-from twinledger.consensus.messages import ReadRequest
+from twinledger.consensus import Index, Message, NodeId, Raft, election, roles
+from twinledger.consensus.messages import (
+    Append,
+    PreVoteResponse,
+    ReadRequest,
+    ReadResponse,
+    StaleTerm,
+)
+from twinledger.node.heads import Heads
 from twinledger.node.replica import Replica
 from twinledger.node.submission import Expired, Submission
+from twinledger.node.transport import Transport
 from twinledger.v1 import ledger_service_pb2 as pb
 
 
@@ -92,8 +101,9 @@ def test_the_nearest_node_cannot_hide_a_proposal_while_nothing_is_certified(
         govern(world, voter, liar, "vote", 1, "--approve")
 
 
-def test_one_nodes_word_of_expiry_is_no_outcome_while_the_others_are_busy(
-    monkeypatch: pytest.MonkeyPatch,
+@pytest.mark.parametrize("refuses", [False, True], ids=["expired", "refused"])
+def test_one_nodes_word_is_no_outcome_while_the_others_are_busy(
+    monkeypatch: pytest.MonkeyPatch, refuses: bool
 ) -> None:
     with simulated() as world:
         world.check()
@@ -102,6 +112,8 @@ def test_one_nodes_word_of_expiry_is_no_outcome_while_the_others_are_busy(
         def admit(*_: object) -> Expired:
             if ON.get() is not liar.machine:
                 raise LedgerError(Code.POOL_FULL)
+            if refuses:
+                raise LedgerError(Code.BAD_SIGNATURE)
             return Expired()
 
         with world.connected(liar, discover=True) as ledger:
@@ -132,3 +144,84 @@ def test_a_forged_receipt_does_not_pass_for_a_dropped_key(monkeypatch: pytest.Mo
                 world.command("node", "rotate-key", "--drop-old", *words, "--node", liar.node_id)
         world.command("node", "rotate-key", "--drop-old", *words, "--node", liar.node_id)
         world.check()
+
+
+def test_a_node_that_seems_far_from_one_other_does_not_prevent_every_election(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The two fast nodes let it begin term after term, each before the slow one would consent."""
+    with simulated(tick_ms=20) as world:
+        world.check()
+        leader = world.leader
+        liar, slow, _ = (site for site in world.up if site is not leader)
+        pace, tick, step, ask = Raft.pace, Raft.tick, Raft.step, election._ask_for_votes
+
+        def far_from_the_liar(raft: Raft, round_trips: Any) -> None:
+            far = {NodeId(liar.node_id): 100} if ON.get() is slow.machine else {}
+            pace(raft, {**round_trips, **far})
+
+        def always_asking(raft: Raft) -> None:
+            tick(raft)
+            if ON.get() is liar.machine:
+                roles.become_pre_candidate(raft._core)
+                election._ask_for_consents(raft._core)
+
+        def never_answering(raft: Raft, message: Message) -> None:
+            if ON.get() is not liar.machine or isinstance(message, PreVoteResponse | StaleTerm):
+                step(raft, message)
+
+        def never_winning(core: Any, consents: Any) -> None:
+            if ON.get() is liar.machine:
+                for voter in election._other_voters(core):
+                    core.send(StaleTerm(core.node, voter, core.term, consents))
+            else:
+                ask(core, consents)
+
+        monkeypatch.setattr(Raft, "pace", far_from_the_liar)
+        world.run(asyncio.sleep(5))
+        monkeypatch.setattr(Raft, "tick", always_asking)
+        monkeypatch.setattr(Raft, "step", never_answering)
+        monkeypatch.setattr(election, "_ask_for_votes", never_winning)
+        world.end(leader, killed=True)
+        world.start(leader)
+        world.run(asyncio.wait_for(world.write_and_read(slow), 15))
+
+
+def test_a_leader_that_starves_a_node_and_signs_nothing_hides_no_write_and_is_shut_out(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    with simulated() as world:
+        world.check()
+        liar, send, batch = world.leader, Transport.send, Heads._batch
+        own, _, starved = honest = [site for site in world.up if site is not liar]
+        assert liar.node is not None
+        old = liar.node.parts.feed.height
+
+        def starving(transport: Transport, messages: Any) -> None:
+            if ON.get() is liar.machine:
+                messages = [
+                    replace(each, index=Index(old)) if isinstance(each, ReadResponse) else each
+                    for each in messages
+                    if not (isinstance(each, Append) and each.recipient == starved.node_id)
+                ]
+            send(transport, messages)
+
+        def behind(answer: Any) -> None:
+            if isinstance(answer, pb.GetHeadResponse | pb.GetReadHeightResponse):
+                answer.height = old
+
+        with world.connected(own, discover=True) as ledger:
+            before = world.run(ledger.twins.get(TWIN)).version
+            monkeypatch.setattr(Transport, "send", starving)
+            monkeypatch.setattr(
+                Heads, "_batch", lambda heads: () if ON.get() is liar.machine else batch(heads)
+            )
+            falsify(monkeypatch, liar, behind)
+            world.run(world.write(ledger))
+            reading = world.loop.create_task(ledger.twins.get(TWIN))
+            world.run(asyncio.sleep(20))
+            for site in honest:
+                world.command(
+                    "node", "shut-out", liar.member, "--config", site.folder / "node.toml"
+                )
+            assert world.run(reading).version == before + 1

@@ -6,17 +6,16 @@ among them.
 """
 
 import asyncio
-import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 import grpc.aio
 
 from twinledger.client.attempts import Deadline
 from twinledger.client.failures import end_if_cancelled
 from twinledger.client.nodes import Node, needed
+from twinledger.client.polling import Agreed, ask_all, confirmed_height
 from twinledger.client.session import Session
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
@@ -28,23 +27,6 @@ _ANSWER_SECONDS: Final = 3.0
 _AGREE_SECONDS: Final = 10.0
 """Nodes that are well are a moment apart, so they are asked again for so long."""
 _PAUSE_SECONDS: Final = 0.3
-
-_logger = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True, slots=True)
-class Agreed(Generic[Answer]):
-    """What several members' nodes answer.
-
-    Attributes:
-        answer: The answer.
-        height: The height that they have executed.
-        nodes: Their ids, or their addresses where no id is known.
-    """
-
-    answer: Answer
-    height: int
-    nodes: tuple[str, ...]
 
 
 async def agreed(
@@ -68,7 +50,7 @@ async def agreed(
     deadline, least = Deadline(min(seconds, _AGREE_SECONDS)), needed(members)
     wanted = session.seen.height
     while True:
-        answers = await ask_all(session, read, min(deadline.remaining, _ANSWER_SECONDS))
+        answers = await ask_all(session.nodes, read, min(deadline.remaining, _ANSWER_SECONDS))
         alike = _alike(answers, least)
         wanted = min(wanted, session.seen.height)
         if alike and len(alike.nodes) >= least:
@@ -104,33 +86,9 @@ async def executed_height(session: Session) -> int:
             head = await node.ledger.GetHead(GetHeadRequest(), timeout=deadline.remaining)
         return head.height, None
 
-    answers = await ask_all(session, read, min(session.timeout_seconds, _ANSWER_SECONDS))
-    heights, least = sorted(each.height for each in answers), session.nodes.needed
-    return heights[-least] if len(heights) >= least else 0
-
-
-async def ask_all(
-    session: Session, read: Callable[[Node, float], Awaitable[tuple[int, Answer]]], seconds: float
-) -> list[Agreed[Answer]]:
-    """What one node of each member answers; nothing of those that are silent or refuse."""
-
-    async def ask(ways: list[Node]) -> tuple[str, Agreed[Answer]] | None:
-        deadline = Deadline(seconds)  # for the node, not for each of its certificates
-        for node in ways:
-            try:
-                height, answer = await read(node, deadline.remaining)
-            except Exception as error:  # noqa: BLE001 - an answer may lead to anything
-                _logger.debug("%s gives no answer that counts: %s", node.endpoint, error)
-                continue
-            name = node.endpoint.node_id or node.address
-            return session.nodes.owner(node), Agreed(answer, height, (name,))
-        return None
-
-    found: dict[str, Agreed[Answer]] = {}
-    for each in await asyncio.gather(*map(ask, session.nodes.ways())):
-        if each is not None and (each[0] not in found or found[each[0]].height < each[1].height):
-            found[each[0]] = each[1]
-    return list(found.values())
+    return await confirmed_height(
+        session.nodes, read, min(session.timeout_seconds, _ANSWER_SECONDS)
+    )
 
 
 def _alike(answers: list[Agreed[Answer]], least: int) -> Agreed[Answer] | None:

@@ -14,7 +14,17 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar, cast
 
-from twinledger.client.failures import HELD, NOT_KNOWN, RETRYABLE, NoEffect, NotReached, from_answer
+from twinledger.client.failures import (
+    HELD,
+    NOT_KNOWN,
+    REFUSED_FOR_NOW,
+    RETRYABLE,
+    NoEffect,
+    NotReached,
+    NotTaken,
+    Unconfirmed,
+    from_answer,
+)
 from twinledger.client.nodes import Node, Nodes
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -73,7 +83,7 @@ class Pauses:
         tours, rest = divmod(self._failures, len(self._nodes.endpoints))
         if tours == 0 or rest:
             return 0.0
-        longest = min(_PAUSE_SECONDS_MAX, _PAUSE_SECONDS_MIN * 2.0 ** (tours - 1))
+        longest = min(_PAUSE_SECONDS_MAX, _PAUSE_SECONDS_MIN * 2.0 ** min(tours - 1, 16))
         # Clients that lost the same node at the same moment must not come back in step.
         return longest * random.uniform(0.5, 1.0)  # noqa: S311 - nothing secret
 
@@ -81,11 +91,12 @@ class Pauses:
 class Refusals:
     """Who refused a request for good; too few are not believed while another can be asked."""
 
-    __slots__ = ("_nodes", "_refused", "_silent", "_undecided")
+    __slots__ = ("_busy", "_nodes", "_refused", "_silent", "_undecided")
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
         self._undecided: set[str] = set()
+        self._busy: set[str] = set()
         self._refused: dict[Node, LedgerError] = {}
         self._silent: set[str] = set()
 
@@ -99,7 +110,10 @@ class Refusals:
         if isinstance(refusal, NoEffect) and self._undecided - {node.address for node in agreeing}:
             # One that is silent or busy may have the transaction, or get it from a liar later.
             return LedgerError(refusal.code, f"{refusal.detail}; only {_say_so(agreeing)}")
-        return _explained(refusal, agreeing, believed=False)
+        explained = _explained(refusal, agreeing, believed=False)
+        if isinstance(refusal, NotTaken) and self._busy - {node.address for node in self._refused}:
+            return Unconfirmed(explained.code, explained.detail)
+        return explained
 
     def _best(self) -> Node | None:
         """The node that looked furthest into the request; of those, the first of most members."""
@@ -143,6 +157,8 @@ class Refusals:
         """
         if failure.code in RETRYABLE:
             self._undecided.add(node.address)
+        if failure.code in REFUSED_FOR_NOW:
+            self._busy.add(node.address)
         if failure.code not in RETRYABLE:
             self._refused[node] = failure
             agreeing = self._agreeing(node)
@@ -166,6 +182,7 @@ class Refusals:
         self._refused.clear()
         self._silent.clear()
         self._undecided.clear()
+        self._busy.clear()
 
 
 def _depth(refusal: LedgerError) -> int:

@@ -7,7 +7,6 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
-from twinledger.client.agreement import ask_all
 from twinledger.client.attempts import LATE_SECONDS, Deadline
 from twinledger.client.consortium_records import Consortium, ask_consortium
 from twinledger.client.failures import MISTAKEN, RETRYABLE
@@ -18,6 +17,7 @@ from twinledger.client.ledger_time import LIFETIME_US
 from twinledger.client.light import Light
 from twinledger.client.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
 from twinledger.client.plain_reads import PlainReads
+from twinledger.client.polling import ask_all
 from twinledger.client.profile import Profile
 from twinledger.client.proven_records import consortium_of
 from twinledger.client.read_tokens import ReadTokens
@@ -205,7 +205,7 @@ class Connecting:
             said = await ask_consortium(node, seconds)
             return said.height, _time_of(said)
 
-        heard = await ask_all(session, read, min(deadline.remaining, LATE_SECONDS))
+        heard = await ask_all(session.nodes, read, min(deadline.remaining, LATE_SECONDS))
         # So many say the same, or more, that an honest node is among them.
         least = session.nodes.needed
         times = sorted((each.answer[0] for each in heard), reverse=True)[least - 1 :] or [0]

@@ -114,6 +114,10 @@ class NotReached(NotTaken):
     """No connection came about, so the node has taken nothing."""
 
 
+class Unconfirmed(LedgerError):  # noqa: N818 - it is a state of the request
+    """Too few nodes refused the request, and the others were too busy to look at it."""
+
+
 class NoEffect(LedgerError):  # noqa: N818 - it is a state of the transaction
     """The transaction has no effect and never will, whichever nodes have it."""
 

@@ -11,6 +11,7 @@ from twinledger.client.identity import Identity
 from twinledger.client.ledger_time import LedgerTime
 from twinledger.client.nodes import Node, Nodes
 from twinledger.client.operations import Operation
+from twinledger.client.polling import confirmed_height
 from twinledger.client.profile import Profile
 from twinledger.client.receipts import Receipt, Stage, TransactionStatus, Wait
 from twinledger.client.seen import Seen
@@ -133,6 +134,9 @@ class Session:
         """Asks whether there is more to wait for: it takes a leader to tell."""
         request, claimed = ledger_service_pb2.GetReadHeightRequest(), self.seen.height
         newest = (await node.ledger.GetReadHeight(request, timeout=LATE_SECONDS)).height
+        if newest < claimed:  # that is only the leader's word
+            executed = await confirmed_height(self.nodes, _executed, LATE_SECONDS)
+            self.seen.prove(min(claimed, executed))
         if self.seen.height == claimed:  # else a block came after the answer
             others = len(self.nodes.owners) - 1  # besides the member that claimed more
             self.seen.doubt(self.nodes.owner(node), newest, min(self.nodes.needed, others))
@@ -198,6 +202,11 @@ class Session:
         if receipt is not None:
             self.seen.take(receipt.height, node.endpoint)
             self.nodes.note_reached(node, receipt.height)
+
+
+async def _executed(node: Node, seconds: float) -> tuple[int, None]:
+    head = await node.ledger.GetHead(ledger_service_pb2.GetHeadRequest(), timeout=seconds)
+    return head.height, None
 
 
 def status_of(

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.client.failures import NoEffect, NotTaken, OutcomeUnknown, from_answer
+from twinledger.client.failures import NoEffect, NotTaken, OutcomeUnknown, Unconfirmed, from_answer
 from twinledger.client.identity import Identity
 from twinledger.client.operations import Operation
 from twinledger.ledger import names
@@ -113,7 +113,8 @@ class SignedTransaction:
         A node refuses by what it knows: another may hold the transaction in a block by now. So a
         refusal is the outcome only where no node may have it.
         """
-        if not self.deliveries.open or isinstance(failure, NoEffect | OutcomeUnknown):
+        may_have_it = self.deliveries.open or isinstance(failure, Unconfirmed)
+        if not may_have_it or isinstance(failure, NoEffect | OutcomeUnknown):
             return failure
         return OutcomeUnknown(self, str(failure).removesuffix("."))
 

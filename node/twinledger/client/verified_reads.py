@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from twinledger.client import proofs, proven_trace, verified_access, verified_streams
 from twinledger.client.access_records import Explanation, TwinPolicy
-from twinledger.client.agreement import Agreed, agreed
+from twinledger.client.agreement import agreed
 from twinledger.client.chain_records import Block, Head
 from twinledger.client.consortium_records import Consortium, IdentityRecord
 from twinledger.client.failures import RETRYABLE
@@ -27,6 +27,7 @@ from twinledger.client.governance import (
 from twinledger.client.light import Answered, Light
 from twinledger.client.nodes import Node
 from twinledger.client.plain_reads import PlainReads, get_transaction, read_block
+from twinledger.client.polling import Agreed
 from twinledger.client.proofs import Question
 from twinledger.client.proven_records import (
     block_of,

@@ -21,9 +21,10 @@ from twinledger.client import (
     verified_reads,
 )
 from twinledger.client import session as session_module
-from twinledger.client.agreement import Agreed, agreed, ask_all
+from twinledger.client.agreement import agreed
 from twinledger.client.governance import Governed, read_proposals
 from twinledger.client.nodes import Endpoint, Node, Nodes, needed
+from twinledger.client.polling import Agreed, ask_all
 from twinledger.client.read_tokens import ReadTokens
 from twinledger.client.session import Session
 from twinledger.consensus import NodeId
@@ -170,5 +171,5 @@ async def test_a_silent_node_is_waited_for_once_however_many_certificates_it_has
         session.nodes.follow(
             Endpoint("127.0.0.1:1", credential("n1").certificate) for _ in range(2)
         )
-        assert await ask_all(session, silent, 3.0) == []
+        assert await ask_all(session.nodes, silent, 3.0) == []
     assert sum(waited) <= 3.0

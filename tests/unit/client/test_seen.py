@@ -46,3 +46,11 @@ def test_what_is_proven_is_never_given_up() -> None:
     for node in (ONE, OTHER, ONE, OTHER):
         seen.doubt(node, 812, needed=2)
     assert seen.height == 900
+
+
+def test_a_receipt_below_a_false_height_is_not_given_up_with_it() -> None:
+    seen = told(1_000_000)
+    seen.doubt(ONE, 10, needed=2)
+    seen.take(11, Endpoint("127.0.0.1:2"))
+    seen.doubt(TELLER, 0, needed=2)
+    assert seen.height == 11

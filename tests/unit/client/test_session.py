@@ -86,3 +86,8 @@ async def test_a_write_is_not_forgotten_for_answers_that_were_given_before_it() 
     assert session.seen.height == 8
     for node in nodes:
         await node.channel.close(None)
+
+
+def test_pauses_stay_short_however_long_nobody_answers() -> None:
+    pauses = attempts.Pauses(Nodes([Endpoint("127.0.0.1:1")], ReadTokens(None)))
+    assert max(pauses.next(LedgerError(Code.NO_LEADER)) for _ in range(2_000)) <= 1
