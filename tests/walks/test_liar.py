@@ -1,6 +1,7 @@
 """What one lying node among whole nodes can do to the commands of other members."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
@@ -122,6 +123,7 @@ def test_one_nodes_word_is_no_outcome_while_the_others_are_busy(
                 patched.setattr(Submission, "_admit", admit)
                 with pytest.raises(LedgerError) as raised:
                     world.run(ledger.send(order, timeout_seconds=5))
+            assert order.deliveries.open  # so no later refusal is taken for the outcome
             assert world.run(ledger.send(order)).committed  # as the liar can: it has the bytes
         assert isinstance(raised.value, OutcomeUnknown)
 
@@ -185,6 +187,38 @@ def test_a_node_that_seems_far_from_one_other_does_not_prevent_every_election(
         world.end(leader, killed=True)
         world.start(leader)
         world.run(asyncio.wait_for(world.write_and_read(slow), 15))
+
+
+@pytest.mark.parametrize(("ticks", "within_s"), [(1, 10), (50, 10), (260, 90)])
+def test_a_node_that_leads_term_after_term_and_orders_nothing_is_replaced(
+    monkeypatch: pytest.MonkeyPatch, ticks: int, within_s: float
+) -> None:
+    """It knows first that its term is over, so it always asks before the others do.
+
+    Long terms are left to the leader watch, which takes twice `order_within_s`.
+    """
+    with simulated(tick_ms=20) as world:
+        world.check()
+        liar, own, tick, send = world.leader, world.follower, Raft.tick, Transport.send
+        led = Counter[int]()
+
+        def leading_briefly(raft: Raft) -> None:
+            tick(raft)
+            core = raft._core
+            if ON.get() is liar.machine:
+                led[core.term] += 1
+                if core.leader != core.node or led[core.term] > ticks:
+                    roles.become_follower(core, None)
+                    election.timed_out(core)
+
+        def without_blocks(transport: Transport, messages: Any) -> None:
+            lies = ON.get() is liar.machine
+            send(transport, [each for each in messages if not (lies and isinstance(each, Append))])
+
+        monkeypatch.setattr(Raft, "tick", leading_briefly)
+        monkeypatch.setattr(Transport, "send", without_blocks)
+        with world.connected(own) as ledger:
+            world.run(asyncio.wait_for(world.write(ledger), within_s))
 
 
 def test_a_leader_that_starves_a_node_and_signs_nothing_hides_no_write_and_is_shut_out(

@@ -74,11 +74,13 @@ class Reads:
 
 @dataclass(frozen=True, slots=True)
 class Candidacy:
-    """A node's last try to be elected: from then on it is the turn of others for some ticks."""
+    """A node's last try to be elected."""
 
     term: Term
+    in_a_row: int
     at: int
-    ticks: int
+    waits: int
+    """For so many ticks from then on it is the turn of others."""
 
 
 @dataclass(slots=True)
@@ -119,7 +121,7 @@ class Core:
     followed_at: int = 0
     """When it last heard from a leader, or led."""
     tried: dict[NodeId, Candidacy] = field(default_factory=dict)
-    """Who began a term or got our vote, since this node last heard from a leader."""
+    """Who began a term or got our vote, until another leads or it has led for a while."""
     yielded: set[NodeId] = field(default_factory=set)
     """Before whom this node stood back, since it last heard from a leader."""
     doubted: dict[NodeId, int] = field(default_factory=dict)

@@ -127,7 +127,7 @@ def on_pre_vote_request(core: Core, request: PreVoteRequest) -> None:
 
 
 def consent_to_own_term(core: Core, request: PreVoteRequest) -> None:
-    """Let the sender begin the term that we are in already, if we found no leader in it.
+    """Let the sender begin the term that we are in already, if we hear no leader in it.
 
     It may be unable to verify how we came here, for a key that signed may count no more. If it
     needs our consent, neither could ever reach the other's term. No term rises beyond ours by this.
@@ -152,13 +152,13 @@ def _yield_to(core: Core, request: PreVoteRequest) -> None:
 
 
 def _had_its_chance(core: Core, candidate: NodeId) -> bool:
-    """Whether it began a term or got our vote lately, and nobody led since: it is others' turn.
+    """Whether it began a term or got our vote lately, and no other led since: it is others' turn.
 
     They all campaign within two election timeouts. So a node that only wants to win, or that nobody
     else can hear, holds up nothing for long.
     """
     last = core.tried.get(candidate)
-    return last is not None and core.now < last.at + last.ticks
+    return last is not None and core.now < last.at + last.waits
 
 
 def on_vote_request(core: Core, request: VoteRequest) -> None:

@@ -37,7 +37,7 @@ def accept_leader(core: Core, sender: NodeId, votes: Mandate | None = None) -> b
         roles.become_follower(core, sender)
     core.election_elapsed = 0
     core.followed_at = core.now
-    core.tried.clear()
+    roles.forget_candidates(core, sender)
     core.yielded.clear()
     if not core.few_signed:
         core.loyal_until = core.now + core.election_ticks

@@ -6,6 +6,9 @@
 Term and vote change together with the role, so that no caller can forget one of them.
 """
 
+from dataclasses import replace
+from typing import Final
+
 from twinledger.consensus import distance
 from twinledger.consensus.core import Candidacy, Core, Reads
 from twinledger.consensus.invariant import invariant
@@ -17,6 +20,9 @@ from twinledger.consensus.types import (
     PRE_CANDIDATE,
     NodeId,
 )
+
+_COUNTED: Final = 8
+"""Terms in a row of one candidate: its wait is the longest before that."""
 
 
 def enter_term(core: Core, mandate: Mandate) -> None:
@@ -89,19 +95,28 @@ def _give_chance(core: Core, candidate: NodeId) -> None:
     """Consent to no next term for a while, and for longer not to one of this candidate.
 
     Else a node that campaigns again and again, and wants to win or not, could keep everybody moving
-    from term to term. Its wait doubles with each term that has no leader, until it outlasts the
+    from term to term. Its wait doubles with each further term in a row, until it outlasts the
     slowest node's: by answering late it can slow down one whose consent the others need.
     """
     core.loyal_until = core.now + core.election_ticks // 2
-    ticks = 2 * core.election_ticks
-    if last := core.tried.get(candidate):
-        ticks = (
-            last.ticks if last.term == core.term else 2 * min(last.ticks, distance.longest(core))
-        )
+    last = core.tried.get(candidate)
+    in_a_row = 1 if last is None else min(last.in_a_row + (last.term < core.term), _COUNTED)
+    waits = min(core.election_ticks << in_a_row, 2 * distance.longest(core))
     core.tried = {
         node: each for node, each in core.tried.items() if core.configuration.is_voter(node)
     }
-    core.tried[candidate] = Candidacy(core.term, core.now, ticks)
+    core.tried[candidate] = Candidacy(core.term, in_a_row, core.now, waits)
+
+
+def forget_candidates(core: Core, leader: NodeId) -> None:
+    """Let all campaign again now that one leads, but not a leader of several short terms.
+
+    Else it could win term after term, as it always knows first that one is over.
+    """
+    own = core.tried.get(leader)
+    core.tried.clear()
+    if own is not None and core.now < own.at + 2 * distance.longest(core):
+        core.tried[leader] = replace(own, waits=0) if own.in_a_row == 1 and own.waits else own
 
 
 def disown(core: Core, sender: NodeId) -> None:

@@ -113,8 +113,9 @@ class SignedTransaction:
         A node refuses by what it knows: another may hold the transaction in a block by now. So a
         refusal is the outcome only where no node may have it.
         """
-        may_have_it = self.deliveries.open or isinstance(failure, Unconfirmed)
-        if not may_have_it or isinstance(failure, NoEffect | OutcomeUnknown):
+        if isinstance(failure, Unconfirmed):
+            self.deliveries.begin()  # whoever refused it may have kept it
+        if not self.deliveries.open or isinstance(failure, NoEffect | OutcomeUnknown):
             return failure
         return OutcomeUnknown(self, str(failure).removesuffix("."))
 
