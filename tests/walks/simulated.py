@@ -142,10 +142,10 @@ class Site:
                 self.node = await Node.start(folder, settings, given=peers)
                 try:
                     again = await self.node.run_until(self.stop)
+                    await self.node.close()
                 except BaseException:
                     self.node.foundation.stores.close()
                     raise
-                await self.node.close()
 
 
 @dataclass(slots=True)
@@ -593,7 +593,8 @@ class SimulatedWorld:
         for site in self.up:
             assert site.running is not None
             if site.running.done():
-                raise AssertionError(f"{site.node_id} ended") from site.running.exception()
+                cause = site.running.exception()
+                raise AssertionError(f"{site.node_id} ended: {cause!r}") from cause
 
 
 _STEPS: Final[Mapping[Kind, Callable[[SimulatedWorld, Step], None]]] = {
