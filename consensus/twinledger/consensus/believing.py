@@ -126,16 +126,17 @@ def _are_enough(core: Core, signers: dict[NodeId, bool], *, elected: bool) -> bo
     one. But it says something only by a vote, for which a quorum that it knows consented. A consent
     says that it hears no leader, and this node's own signature nothing that it does not know.
     However long the others are away, one liar could else lead those who are up, and have them
-    commit what the others never will.
+    commit what the others never will. With `follow_few` any two members are enough.
     """
     silent = (core.now - core.followed_at) / core.election_ticks
     if core.role is LEADER or silent <= _BEHIND_AFTER:
         return False
     owner = core.signatures.owner
     owners = set(map(owner, signers))
+    liars = 1
     if not core.settings.follow_few:
         if not elected:
             return False
         owners.discard(owner(core.node))
-    liars = max(1, (len(core.configuration.voters) - 1) // 3)
+        liars = max(1, (len(core.configuration.voters) - 1) // 3)
     return len(owners) > liars

@@ -343,6 +343,18 @@ def test_who_is_cut_off_from_all_but_one_follows_that_one_only_when_its_operator
     assert cluster["b"].leader == leader
 
 
+@pytest.mark.parametrize(
+    ("follow_few", "signers", "leader"), [(False, "cd", None), (True, "cd", C), (True, "c", None)]
+)
+def test_a_node_that_knew_seven_voters_follows_the_last_two_when_its_operator_says_so(
+    follow_few: bool, signers: str, leader: NodeId | None
+) -> None:
+    cluster = Cluster("abcdefg", follow_few=follow_few)
+    cluster.tick("b", times=(believing._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
+    cluster["b"].step(beat("c", 1, mandate(1, "c", *signers, elected=True)))
+    assert cluster["b"].leader == leader
+
+
 def test_no_few_who_are_cut_off_from_the_others_vote_for_each_other() -> None:
     """They consent, for they hear no leader. One liar among them could else lead them all."""
     cluster = Cluster("abcdef")
