@@ -16,7 +16,7 @@ _logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Agreed(Generic[Answer]):
-    """What several members' nodes answer.
+    """An answer, and the nodes that gave it.
 
     Attributes:
         answer: The answer.
@@ -32,7 +32,7 @@ class Agreed(Generic[Answer]):
 async def ask_all(
     nodes: Nodes, read: Callable[[Node, float], Awaitable[tuple[int, Answer]]], seconds: float
 ) -> list[Agreed[Answer]]:
-    """What one node of each member answers; nothing of those that are silent or refuse."""
+    """Returns one answer per member, leaving out nodes that time out or return an error."""
 
     async def ask(ways: list[Node]) -> tuple[str, Agreed[Answer]] | None:
         deadline = Deadline(seconds)  # for the node, not for each of its certificates
@@ -46,11 +46,11 @@ async def ask_all(
             return nodes.owner(node), Agreed(answer, height, (name,))
         return None
 
-    found: dict[str, Agreed[Answer]] = {}
-    for each in await asyncio.gather(*map(ask, nodes.ways())):
-        if each is not None and (each[0] not in found or found[each[0]].height < each[1].height):
-            found[each[0]] = each[1]
-    return list(found.values())
+    by_member: dict[str, Agreed[Answer]] = {}
+    for member, answer in filter(None, await asyncio.gather(*map(ask, nodes.ways()))):
+        if member not in by_member or by_member[member].height < answer.height:
+            by_member[member] = answer
+    return list(by_member.values())
 
 
 async def confirmed_height(
