@@ -85,10 +85,11 @@ class Server:
         self.network.servers.add(self)
 
     async def stop(self, grace: float | None) -> None:
-        self.network.forget(self)
+        self.network.stop_listening(self)
         if grace and (served := [call.served for call in self.calls if call.served]):
             await asyncio.wait(served, timeout=grace)
         await _hang_up(self.calls)
+        self.network.forget(self)  # only now: a kill meanwhile must find its calls
 
     def handler(self, details: "_Details") -> Any:
         for each in self.handlers:
@@ -426,11 +427,14 @@ class Network:
         """Return how much longer a node's message takes to a machine; None stands for a client."""
         return 0.0 if to is None else self.round_trip_s / 2 + self.peer_delays_s.get(to, 0.0)
 
-    def forget(self, server: Server) -> None:
+    def stop_listening(self, server: Server) -> None:
         server.stopped = True
-        self.servers.discard(server)
         for address in [each for each, found in self.listening.items() if found is server]:
             del self.listening[address]
+
+    def forget(self, server: Server) -> None:
+        self.stop_listening(server)
+        self.servers.discard(server)
 
     async def cut_off(self, machine: Machine) -> None:
         """End all that a machine that is gone had to do with others, as their kernels notice."""
