@@ -128,6 +128,23 @@ def test_one_nodes_word_is_no_outcome_while_the_others_are_busy(
         assert isinstance(raised.value, OutcomeUnknown)
 
 
+def test_a_call_that_is_cancelled_after_one_refusal_leaves_the_outcome_open(monkeypatch) -> None:
+    with simulated() as world:
+        world.check()
+        codes = iter([Code.BAD_SIGNATURE])
+
+        def admit(*_: object) -> None:
+            raise LedgerError(next(codes, Code.POOL_FULL), retry_after_us=1_000_000)
+
+        with world.connected(world.leader, discover=True) as ledger:
+            order = ledger.sign(op.create_twin("order-1"))
+            monkeypatch.setattr(Submission, "_admit", admit)
+            with pytest.raises(TimeoutError):
+                world.run(asyncio.wait_for(ledger.send(order), 0.5))
+            with pytest.raises(OutcomeUnknown):
+                world.run(ledger.send(order, timeout_seconds=0.5))
+
+
 def test_a_forged_receipt_does_not_pass_for_a_dropped_key(monkeypatch: pytest.MonkeyPatch) -> None:
     def forge(answer: Any) -> None:
         if isinstance(answer, pb.SubmitResponse):

@@ -191,6 +191,10 @@ class Session:
         try:
             with transaction.deliveries.to_come():
                 return await attempts.run(attempt)
+        except asyncio.CancelledError:
+            if attempts.refusals.best is not None:
+                transaction.deliveries.leave_open()
+            raise
         except LedgerError as failure:
             ended = transaction.ended(failure)
             if ended is failure:

@@ -53,6 +53,10 @@ class Deliveries:
         """The transaction is about to be sent to a node."""
         self.open += 1
 
+    def leave_open(self) -> None:
+        """Notes that a node may have kept it: too few others confirmed its refusal."""
+        self.open += 1
+
     def end(self, failure: LedgerError) -> None:
         """Notes what a node answered, or why it did not."""
         if isinstance(failure, NotTaken):
@@ -114,7 +118,7 @@ class SignedTransaction:
         refusal is the outcome only where no node may have it.
         """
         if isinstance(failure, Unconfirmed):
-            self.deliveries.begin()  # whoever refused it may have kept it
+            self.deliveries.leave_open()
         if not self.deliveries.open or isinstance(failure, NoEffect | OutcomeUnknown):
             return failure
         return OutcomeUnknown(self, str(failure).removesuffix("."))
