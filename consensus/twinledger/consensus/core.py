@@ -79,7 +79,7 @@ class Candidacy:
     term: Term
     in_a_row: int
     at: int
-    waits: int
+    wait_ticks: int
     """For so many ticks from then on it is the turn of others."""
 
 

@@ -152,13 +152,9 @@ def _yield_to(core: Core, request: PreVoteRequest) -> None:
 
 
 def _had_its_chance(core: Core, candidate: NodeId) -> bool:
-    """Whether it began a term or got our vote lately, and no other led since: it is others' turn.
-
-    They all campaign within two election timeouts. So a node that only wants to win, or that nobody
-    else can hear, holds up nothing for long.
-    """
+    """Whether a candidate must still let others go first; `roles` sets for how long."""
     last = core.tried.get(candidate)
-    return last is not None and core.now < last.at + last.waits
+    return last is not None and core.now < last.at + last.wait_ticks
 
 
 def on_vote_request(core: Core, request: VoteRequest) -> None:

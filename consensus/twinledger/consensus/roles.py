@@ -22,7 +22,7 @@ from twinledger.consensus.types import (
 )
 
 _COUNTED: Final = 8
-"""Terms in a row of one candidate: its wait is the longest before that."""
+"""A candidate's terms in a row are counted up to this, only to keep the numbers small."""
 
 
 def enter_term(core: Core, mandate: Mandate) -> None:
@@ -101,11 +101,16 @@ def _give_chance(core: Core, candidate: NodeId) -> None:
     core.loyal_until = core.now + core.election_ticks // 2
     last = core.tried.get(candidate)
     in_a_row = 1 if last is None else min(last.in_a_row + (last.term < core.term), _COUNTED)
-    waits = min(core.election_ticks << in_a_row, 2 * distance.longest(core))
+    wait_ticks = min(core.election_ticks << in_a_row, _longest_wait(core))
     core.tried = {
         node: each for node, each in core.tried.items() if core.configuration.is_voter(node)
     }
-    core.tried[candidate] = Candidacy(core.term, in_a_row, core.now, waits)
+    core.tried[candidate] = Candidacy(core.term, in_a_row, core.now, wait_ticks)
+
+
+def _longest_wait(core: Core) -> int:
+    """Return the ticks within which even the slowest node campaigns."""
+    return 2 * distance.longest(core)
 
 
 def forget_candidates(core: Core, leader: NodeId) -> None:
@@ -115,8 +120,8 @@ def forget_candidates(core: Core, leader: NodeId) -> None:
     """
     own = core.tried.get(leader)
     core.tried.clear()
-    if own is not None and core.now < own.at + 2 * distance.longest(core):
-        core.tried[leader] = replace(own, waits=0) if own.in_a_row == 1 and own.waits else own
+    if own is not None and core.now < own.at + _longest_wait(core):
+        core.tried[leader] = replace(own, wait_ticks=0) if own.in_a_row == 1 else own
 
 
 def disown(core: Core, sender: NodeId) -> None:

@@ -254,6 +254,71 @@ def test_who_led_need_not_wait_for_others() -> None:
     assert consents(cluster, "b", "c")
 
 
+def began(candidates: str) -> Cluster:
+    """Return a cluster in which b saw these begin a term each, from term 1 on."""
+    cluster = Cluster("abc", learners="d")
+    for term, name in enumerate(candidates, 1):
+        cluster["b"].step(StaleTerm(A, B, Term(term), mandate(term, name, *"abc")))
+    return cluster
+
+
+def wait_of_c(cluster: Cluster) -> int:
+    """Return after how many election timeouts b lets c campaign."""
+    for timeouts in range(100):
+        if consents(cluster, "b", "c"):
+            return timeouts
+        cluster.tick("b", times=ELECTION_TICKS, settle=False)
+    pytest.fail("c is never let campaign")
+
+
+@pytest.mark.parametrize(("candidates", "wait"), [("cc", 4), ("cac", 4), ("c" * 9, 16)])
+def test_a_wait_doubles_with_each_term_up_to_a_limit(candidates: str, wait: int) -> None:
+    assert wait_of_c(began(candidates)) == wait
+
+
+def test_a_wait_ends_when_another_leads() -> None:
+    cluster = began("ccc")
+    cluster.follow("b", "a", term=4)
+    assert wait_of_c(cluster) == 1
+
+
+def test_a_wait_ends_when_this_node_leads() -> None:
+    cluster = began("cccc")
+    cluster.elect("b")
+    assert consents(cluster, "b", "c", ordered("b", "c", term=6))
+
+
+@pytest.mark.parametrize(("led", "wait"), [(16 * ELECTION_TICKS - 1, 4), (16 * ELECTION_TICKS, 1)])
+def test_a_wait_holds_for_a_leader_whose_term_before_was_short(led: int, wait: int) -> None:
+    cluster = began("c")
+    for _ in range(led):
+        cluster["b"].tick()
+        cluster.follow("b", "c", term=1)
+    cluster.follow("b", "c", term=2)
+    assert wait_of_c(cluster) == wait
+
+
+def test_a_wait_is_not_kept_for_who_may_not_vote() -> None:
+    assert began("dc")["b"]._core.tried.keys() == {C}
+
+
+@pytest.mark.parametrize(
+    ("sender", "term", "led", "granted"),
+    [(A, 2, False, True), (A, 2, True, False), (A, 1, False, False), (C, 2, False, False)],
+    ids=["no leader", "a leader", "an older term", "had its chance"],
+)
+def test_another_may_begin_the_term_that_a_node_is_in_without_a_leader(
+    sender: NodeId, term: int, led: bool, granted: bool
+) -> None:
+    cluster = began("cc")
+    cluster.tick("b", times=PATIENCE, settle=False)
+    if led:
+        cluster.follow("b", "c", term=2)
+    cluster["b"].step(PreVoteRequest(sender, B, Term(term), Index(0), Term(0)))
+    answers = cluster.nodes["b"].work()
+    assert any(isinstance(each, PreVoteResponse) and each.granted for each in answers) == granted
+
+
 def ordered(leader: str, successor: str, term: int) -> bytes:
     signed = statement(Statement.SUCCESSOR, Term(term), NodeId(successor))
     return SimulatedSignatures(NodeId(leader)).sign(signed)
