@@ -11,7 +11,7 @@ import pytest
 from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
 from tests.walks.virtual_network import Call
 from tests.walks.virtual_time import ON
-from twinledger.client import Code, LedgerError, OutcomeUnknown
+from twinledger.client import Code, LedgerError, OutcomeUnknown, Wait
 from twinledger.client import operations as op
 from twinledger.consensus import Index, Message, NodeId, Raft, election, roles
 from twinledger.consensus.messages import (
@@ -143,6 +143,37 @@ def test_a_call_that_is_cancelled_after_one_refusal_leaves_the_outcome_open(monk
                 world.run(asyncio.wait_for(ledger.send(order), 0.5))
             with pytest.raises(OutcomeUnknown):
                 world.run(ledger.send(order, timeout_seconds=0.5))
+
+
+@pytest.mark.parametrize("confirmed", [False, True], ids=["others are busy", "others confirm"])
+def test_one_refusal_is_no_outcome_while_a_pipeline_waits_to_ask_the_others(
+    monkeypatch: pytest.MonkeyPatch, confirmed: bool
+) -> None:
+    """Of certified writes only a few are taken to the other nodes at a time."""
+    with simulated() as world:
+        world.check()
+        first = world.leader
+        refusing = [site.machine for site in world.up if confirmed or site is first]
+
+        def admit(*_: object) -> None:
+            if any(ON.get() is machine for machine in refusing):
+                raise LedgerError(Code.BAD_SIGNATURE)
+            raise LedgerError(Code.POOL_FULL, retry_after_us=1_000_000)
+
+        async def send_and_leave() -> None:
+            async with ledger.pipeline(wait=Wait.CERTIFIED) as pipeline:
+                pipeline.add(orders)
+                await asyncio.sleep(0.5)
+
+        with world.connected(first, discover=True) as ledger:
+            orders = [ledger.sign(op.create_twin(f"order-{number}")) for number in range(20)]
+            monkeypatch.setattr(Submission, "_admit", admit)
+            world.run(send_and_leave())
+            refusing.clear()
+            for order in orders:
+                with pytest.raises(LedgerError) as raised:
+                    world.run(ledger.send(order, timeout_seconds=0.5))
+                assert isinstance(raised.value, OutcomeUnknown) is not confirmed
 
 
 def test_a_forged_receipt_does_not_pass_for_a_dropped_key(monkeypatch: pytest.MonkeyPatch) -> None:

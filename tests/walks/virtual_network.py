@@ -242,6 +242,10 @@ class Call:
         if not self.streams:
             self._send(requests)
             self._to_server(_OVER)
+        elif isinstance(requests, Iterator):
+            for each in requests:
+                self._send(each)
+            self._to_server(_OVER)
         elif requests is not None:
             async for each in requests:
                 self._send(each)
@@ -335,6 +339,9 @@ class Call:
             self._deadline.cancel()
         for task in self._own:
             task.cancel()
+
+    def add_done_callback(self, _: Callable[["Call"], None]) -> None:
+        """Do nothing: clients use it to keep a status that gRPC can lose, and none is lost here."""
 
     def cancel(self) -> bool:
         if self.end is not None:

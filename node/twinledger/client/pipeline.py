@@ -281,11 +281,11 @@ class Pipeline:
                 raise from_message(result.error)
             status = status_of(item.transaction, result.status, self._wait)
         except LedgerError as failure:
-            item.transaction.deliveries.end(failure)
             if failure.code in RETRYABLE:
+                item.transaction.deliveries.end(failure)
                 self._send_again(item, failure)
             else:
-                self._begin(self._ask_others(item, node, failure))
+                self._begin(self._ask_others(item, node, failure, ends_delivery=True))
             return
         if self._settled is not None:
             self._begin(self._prove(item, node, status, self._settled))
@@ -318,12 +318,20 @@ class Pipeline:
             return
         self._take_status(item, node, status)
 
-    async def _ask_others(self, item: Item, node: Node, refusal: LedgerError) -> None:
-        """Settles what one node refused by the others' answers."""
+    async def _ask_others(
+        self, item: Item, node: Node, refusal: LedgerError, *, ends_delivery: bool = False
+    ) -> None:
+        """Settles what one node refused by the others' answers.
+
+        `ends_delivery` says that the transaction itself was refused, not its proof. That counts
+        only once the others are asked: a deadline or cancellation before leaves the outcome open.
+        """
         self._window.refused(item, refusal)
         item.sent_at = 0.0
         try:
             async with self._at_once:
+                if ends_delivery:
+                    item.transaction.deliveries.end(refusal)
                 status = await self._session.submit(
                     item.transaction,
                     self._wait,
