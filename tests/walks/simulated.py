@@ -54,7 +54,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.node import preparation
 from twinledger.node.clock import WRONG_US
 from twinledger.node.clock_watch import clock_warnings
-from twinledger.node.configuration import ConsensusSection, load
+from twinledger.node.configuration import load
 from twinledger.node.leader_watch import LeaderWatch
 from twinledger.node.pool import Pool
 from twinledger.node.running import Node
@@ -135,7 +135,8 @@ class Site:
     async def run(self, peers: Profile | None, tick_ms: int) -> None:
         """Run the node as its process does. One that is killed closes nothing in order."""
         settings = load(self.folder / "node.toml")
-        settings = settings.model_copy(update={"consensus": ConsensusSection(tick_ms=tick_ms)})
+        consensus = settings.consensus.model_copy(update={"tick_ms": tick_ms})
+        settings = settings.model_copy(update={"consensus": consensus})
         with DataFolder.open(settings.node.data_dir, min_free_bytes=1) as folder:
             again = True
             while again:

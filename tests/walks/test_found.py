@@ -188,3 +188,27 @@ def test_the_status_of_a_devnet_says_that_the_callers_clock_is_wrong(world) -> N
         printed = caller.context().run(CliRunner().invoke, root, words).stderr
     assert "utility-1 refuses: " in printed
     assert "61 s ahead of the clocks of most nodes" in printed
+
+
+def test_follow_few_brings_back_a_node_that_shuts_out_the_member_whose_removal_it_missed() -> None:
+    """The steps of docs/operations/quorum-loss.md: four of seven are left, and it knows eight."""
+    with simulated(8) as world:
+        world.check()
+        stays, _, _, *lost, removed, away = world.up
+        world.end(away, killed=True)
+        world._decide("remove", removed.member, but=removed.member)
+        world.until(lambda: world._ordering_without(removed), "the removed node orders no more")
+        world.end(removed, killed=False)
+        for site in lost:
+            world.end(site, killed=True)
+        world.run(asyncio.sleep(10))
+        config = away.folder / "node.toml"
+        usual = config.read_text()
+        world.command("node", "shut-out", removed.member, "--config", config)
+        for settings in (f"{usual}\n[consensus]\nfollow_few = true\n", usual):
+            config.write_text(settings)
+            world.start(away)
+            world.run(asyncio.sleep(60))
+            with world.connected(stays) as ledger:
+                world.run(world.write(ledger))
+            world.end(away, killed=False)
