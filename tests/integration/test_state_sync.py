@@ -134,6 +134,8 @@ async def consortium(
 
 
 async def synced(late: Runner, others: list[Runner]) -> None:
+    """Start a node once all others offer a snapshot: a leader without one sends its whole log."""
+    await eventually(lambda: all(r.live.foundation.stores.log.first_index() > 1 for r in others))
     await late.start()
     await eventually(lambda: late.lives == 2, 240)
     await eventually(lambda: late.height >= min(r.height for r in others), 120)
@@ -158,8 +160,6 @@ def check_proofs(late: Runner, other: Runner) -> None:
 
 async def story_of_a_new_node(tmp_path: Path, blocks: int) -> None:
     async with consortium(tmp_path, blocks) as (first, second, late, chain):
-        taking = first.live.parts.snapshot_taking
-        await eventually(lambda: taking.log.first_index() > 1)
         await synced(late, [first, second])
         log = late.live.foundation.stores.log
         assert log.oldest > EVERY, "it began at a snapshot and not at genesis"
