@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -105,6 +106,13 @@ async def test_what_is_scanned_for_one_answer_is_bounded(monkeypatch: pytest.Mon
     await threads.run(sender(), check_read, 1000)
     with refused(Code.ANSWER_TOO_LARGE, "more than 1000 bytes"):
         await threads.run(sender(), check_read, 1001)
+
+
+@looped
+async def test_the_limits_of_a_read_do_not_apply_to_its_threads_next_work() -> None:
+    with ThreadPoolExecutor(1) as thread:
+        await readers.Readers(thread).run(sender(), str)
+        assert thread.submit(check_read, readers.ANSWER_BYTES_MAX + 1).exception() is None
 
 
 @looped

@@ -116,6 +116,8 @@ class Readers:
                     return work(*args, **kwargs)
                 except ReadEnded as ended:
                     raise ended.refusal or ended from None
+                finally:
+                    _read.left = None
 
             reading = asyncio.get_running_loop().run_in_executor(self._threads, read)
             try:
