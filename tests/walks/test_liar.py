@@ -13,6 +13,8 @@ from tests.walks.virtual_network import Call
 from tests.walks.virtual_time import ON
 from twinledger.client import Code, LedgerError, OutcomeUnknown, Wait
 from twinledger.client import operations as op
+from twinledger.client.failures import NotTaken
+from twinledger.client.verified_reads import VerifiedReads
 from twinledger.consensus import Index, Message, NodeId, Raft, election, roles
 from twinledger.consensus.messages import (
     Append,
@@ -174,6 +176,26 @@ def test_one_refusal_is_no_outcome_while_a_pipeline_waits_to_ask_the_others(
                 with pytest.raises(LedgerError) as raised:
                     world.run(ledger.send(order, timeout_seconds=0.5))
                 assert isinstance(raised.value, OutcomeUnknown) is not confirmed
+
+
+def test_a_pipeline_does_not_report_a_refused_proof_as_a_refused_write(monkeypatch) -> None:
+    def refuse(*_: object) -> None:
+        raise NotTaken(Code.BAD_REQUEST)
+
+    async def refuse_from_now_on(*_: object) -> None:
+        monkeypatch.setattr(Submission, "standing", refuse)
+        refuse()
+
+    async def send() -> LedgerError | None:
+        async with ledger.pipeline(wait=Wait.CERTIFIED) as pipeline:
+            pipeline.add([ledger.sign(op.create_twin("order-1"))])
+            return (await pipeline.take())[0].error
+
+    with simulated() as world:
+        world.check()
+        monkeypatch.setattr(VerifiedReads, "settled", refuse_from_now_on)
+        with world.connected(world.leader, discover=True) as ledger:
+            assert isinstance(world.run(send()), OutcomeUnknown)
 
 
 def test_a_forged_receipt_does_not_pass_for_a_dropped_key(monkeypatch: pytest.MonkeyPatch) -> None:
