@@ -51,15 +51,19 @@ async def lose_the_folder(devnet: Devnet, layout: Layout, loss: str) -> None:
 
 
 async def refused_everywhere(layout: Layout, victim: NodeEntry) -> None:
-    """Wait until all other nodes refuse the victim, and it has noticed: it knows no leader."""
+    """Wait until both others refuse the victim, and it says so itself and knows no leader.
+
+    It learns of the refusal when it dials them, which may be later than when they dial it.
+    """
     deadline = time.monotonic() + WITHIN_S
     while True:
-        views = {view.entry.name: view.status for view in await view_nodes(layout)}
-        others = [status for name, status in views.items() if name != victim.name and status]
-        told = [any("lost what it acknowledged" in w for w in s.warnings) for s in others]
-        own = views[victim.name]
-        if len(told) == 2 and all(told) and own and own.warnings and not own.leader_id:
-            assert any("PEER_REGRESSED" in w or "lost what it" in w for w in own.warnings)
+        statuses = {view.entry.name: view.status for view in await view_nodes(layout)}
+        warned = [
+            status and any("lost what it acknowledged" in warning for warning in status.warnings)
+            for status in statuses.values()
+        ]
+        own = statuses[victim.name]
+        if all(warned) and own and not own.leader_id:
             return
-        assert time.monotonic() < deadline, views
+        assert time.monotonic() < deadline, statuses
         await asyncio.sleep(0.1)
