@@ -54,8 +54,21 @@ class LoopThread:
     def pump(
         self, pipeline: Pipeline, window: int, source: Iterable[SignedTransaction]
     ) -> Iterator[Outcome]:
-        """Feeds a pipeline over there from a source that is read, and may block, here."""
-        transactions = iter(source)
+        """Feeds a pipeline over there from a source that is read, and may block, here.
+
+        What the source raises is raised after the outcomes of all that it gave before.
+        """
+        failure: Exception | None = None
+
+        def until_it_fails() -> Iterator[SignedTransaction]:
+            nonlocal failure
+            try:
+                for transaction in source:  # noqa: UP028 - `yield from` would close the source
+                    yield transaction
+            except Exception as error:  # noqa: BLE001 - it is raised below
+                failure = error
+
+        transactions = until_it_fails()
         room = window
         self.run(pipeline.__aenter__())
         try:
@@ -66,6 +79,8 @@ class LoopThread:
                 yield from outcomes
         finally:
             self.run(pipeline.__aexit__())
+        if failure is not None:
+            raise failure
 
     def close(self) -> None:
         """Ends the loop and its thread."""
