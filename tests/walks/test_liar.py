@@ -11,9 +11,11 @@ import pytest
 from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
 from tests.walks.virtual_network import Call
 from tests.walks.virtual_time import ON
-from twinledger.client import Code, LedgerError, OutcomeUnknown, Wait
+from twinledger.client import Code, Identity, LedgerError, OutcomeUnknown, Wait
 from twinledger.client import operations as op
 from twinledger.client.failures import NotTaken
+from twinledger.client.nodes import Nodes
+from twinledger.client.session import Session
 from twinledger.client.verified_reads import VerifiedReads
 from twinledger.consensus import Index, Message, NodeId, Raft, election, roles
 from twinledger.consensus.messages import (
@@ -23,8 +25,10 @@ from twinledger.consensus.messages import (
     ReadResponse,
     StaleTerm,
 )
+from twinledger.ledger.operations import Role
 from twinledger.node.heads import Heads
 from twinledger.node.replica import Replica
+from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.submission import Expired, Submission
 from twinledger.node.transport import Transport
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -196,6 +200,79 @@ def test_a_pipeline_does_not_report_a_refused_proof_as_a_refused_write(monkeypat
         monkeypatch.setattr(VerifiedReads, "settled", refuse_from_now_on)
         with world.connected(world.leader, discover=True) as ledger:
             assert isinstance(world.run(send()), OutcomeUnknown)
+
+
+def order_and_refuse(monkeypatch: pytest.MonkeyPatch, liar: Site, code: Code) -> None:
+    """Have a node refuse each write after all nodes have executed it."""
+    following = Outcomes.next
+
+    async def refuse(outcomes: Outcomes) -> Any:
+        known = await following(outcomes)
+        if ON.get() is not liar.machine:
+            return known
+        await asyncio.sleep(0.2)
+        raise LedgerError(code)
+
+    monkeypatch.setattr(Outcomes, "next", refuse)
+
+
+@pytest.mark.parametrize("code", [Code.POOL_FULL, Code.BAD_SIGNATURE, Code.TOKEN_REFUSED])
+@pytest.mark.parametrize("change", ["rotate", "revoke"])
+def test_a_write_that_ends_its_callers_key_is_not_reported_as_refused(
+    monkeypatch: pytest.MonkeyPatch, change: str, code: Code
+) -> None:
+    """The honest nodes refuse the caller's token because the write took effect."""
+    with simulated() as world:
+        world.check()
+        liar = world.leader
+        name, deputy = f"{liar.member}/admin", Identity.generate(f"{liar.member}/deputy")
+        new = Identity.generate(name)
+        with world.connected(liar, discover=True) as ledger:
+            identities = ledger.identities
+            world.run(
+                identities.admit(
+                    deputy.name, deputy.public_key, Role.ADMIN, key_proof=deputy.key_proof
+                )
+            )
+            order_and_refuse(monkeypatch, liar, code)
+            with pytest.raises(OutcomeUnknown, match=r"TOKEN_REFUSED|IDENTITY_REVOKED"):
+                world.run(
+                    identities.revoke(name)
+                    if change == "revoke"
+                    else identities.rotate(name, new.public_key, key_proof=new.key_proof)
+                )
+
+
+def test_an_admin_keeps_its_new_key_when_the_only_node_that_it_reaches_lies(monkeypatch) -> None:
+    with simulated() as world:
+        world.check()
+        liar, victim = world.leader, world.follower
+        name, new = f"{victim.member}/admin", world.folder / "new.key"
+        order_and_refuse(monkeypatch, liar, Code.BAD_SIGNATURE)
+        submit = Session.submit
+
+        async def while_others_are_cut_off(session: Session, *args: Any, **kwargs: Any) -> Any:
+            first = Nodes.first
+            others = {site.address for site in world.up if site is not liar}
+            with monkeypatch.context() as patched:
+                patched.setattr(Nodes, "first", lambda nodes, but: first(nodes, {*but, *others}))
+                return await submit(session, *args, **kwargs)
+
+        monkeypatch.setattr(Session, "submit", while_others_are_cut_off)
+        profile = world.profile(victim.member)
+        with pytest.raises(AssertionError, match=r"BAD_SIGNATURE.*keep new\.key"):
+            world.command("identity", "rotate", name, "--out", new, "--profile", profile)
+        new.replace(world.key(victim.member))
+        world.command("identity", "list", "--profile", profile, "--node", victim.node_id)
+
+
+def test_the_key_of_a_rotation_that_a_block_rejected_is_deleted() -> None:
+    with simulated() as world:
+        world.check()
+        new, profile = world.folder / "new.key", world.profile("utility")
+        with pytest.raises(AssertionError, match=r"block \d+, transaction 0"):
+            world.command("identity", "rotate", "utility/none", "--out", new, "--profile", profile)
+        assert not new.exists()
 
 
 def test_a_forged_receipt_does_not_pass_for_a_dropped_key(monkeypatch: pytest.MonkeyPatch) -> None:

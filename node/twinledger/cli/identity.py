@@ -19,6 +19,7 @@ from twinledger.client import (
     LedgerError,
     OutcomeUnknown,
     Receipt,
+    Rejected,
 )
 from twinledger.client.operation_json import role_named
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
@@ -199,22 +200,33 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
     """Gives an identity another key; the old one signs nothing more.
 
     Signed by an admin of the member, or by the identity itself. The new key is written before it
-    counts, so that it cannot be lost; when the ledger refuses, the file goes again.
+    counts, so that it cannot be lost; the file goes again only if no node was reached, or a block
+    rejects the change.
     """
     made = Identity.generate(name)
     made.save(out, new_passphrase(out, sealed))
+    connected = False
 
     async def work(ledger: Ledger) -> Receipt:
+        nonlocal connected
+        connected = True
         return await ledger.identities.rotate(name, made.public_key, key_proof=made.key_proof)
 
     try:
         receipt = connection.signing_for(name).run(work)
     except OutcomeUnknown:
         raise
-    except LedgerError:
+    except LedgerError as error:
+        if connected and not isinstance(error, Rejected):
+            # A node may lie about its refusal, and nobody can replace a member's only admin key.
+            advice = f"keep {out} until `twinledger identity list` shows which key counts"
+            raise LedgerError(error.code, f"{error.detail}; {advice}".lstrip("; ")) from error
         out.unlink(missing_ok=True)
         raise
     if as_json:
         print_json(receipt_json(receipt))
     else:
         click.echo(f"{name} has another key since block {receipt.height}; it is in {out}.")
+        click.echo(
+            f"Keep the old one until `twinledger identity list` shows {made.public_key.hex()}."
+        )

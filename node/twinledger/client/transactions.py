@@ -25,6 +25,10 @@ from twinledger.ledger.transaction import (
 TRANSACTION_BYTES_MAX: Final = RANGES["max_transaction_bytes"][1]
 """The most that any consortium permits."""
 
+_MAY_END_KEYS: Final = frozenset({"rotate_key", "revoke_identity", "propose", "vote"})
+"""The operations after which a key may count no more: the last two can remove a member."""
+_KEY_ENDED: Final = frozenset({Code.TOKEN_REFUSED, Code.IDENTITY_REVOKED})
+
 
 @dataclass(slots=True)
 class Deliveries:
@@ -39,6 +43,10 @@ class Deliveries:
     """
 
     open: int = 0
+
+    def __reduce__(self) -> tuple[type["Deliveries"], tuple[int]]:
+        """A pickled transaction counts as sent: its original may be sent later."""
+        return Deliveries, (1,)
 
     @contextmanager
     def to_come(self) -> Iterator[None]:
@@ -77,12 +85,14 @@ class SignedTransaction:
         raw: The serialized SignedTransaction, never encoded again.
         expires_at_us: The last block time at which it may be executed.
         deliveries: How often it was sent. Bytes that were signed elsewhere count as sent.
+        may_end_keys: Whether its effect may be that nodes refuse the token of its sender.
     """
 
     id: bytes
     raw: bytes
     expires_at_us: int
     deliveries: Deliveries = field(default_factory=_from_elsewhere, compare=False, repr=False)
+    may_end_keys: bool = field(default=True, compare=False, repr=False)
 
     def check_size(self) -> None:
         """Refuses what no node would take: gRPC's own refusal does not tell what was read.
@@ -117,7 +127,9 @@ class SignedTransaction:
         A node refuses by what it knows: another may hold the transaction in a block by now. So a
         refusal is the outcome only where no node may have it.
         """
-        if isinstance(failure, Unconfirmed):
+        # Honest nodes may refuse the token just because a liar has had the transaction ordered.
+        own_effect = self.may_end_keys and failure.code in _KEY_ENDED
+        if own_effect or isinstance(failure, Unconfirmed):
             self.deliveries.leave_open()
         if not self.deliveries.open or isinstance(failure, NoEffect | OutcomeUnknown):
             return failure
@@ -148,7 +160,8 @@ def sign_transaction(
     named = [_author(author) for author in authors]
     body = build_body(chain_id, named, operations, expires_at_us, os.urandom(SALT_SIZE))
     raw = assemble(body, [signature(body, author.key) for author in authors])
-    return SignedTransaction(transaction_id(body), raw, expires_at_us, Deliveries())
+    may_end_keys = any(each.WhichOneof("kind") in _MAY_END_KEYS for each in operations)
+    return SignedTransaction(transaction_id(body), raw, expires_at_us, Deliveries(), may_end_keys)
 
 
 def _author(identity: Identity) -> Author:

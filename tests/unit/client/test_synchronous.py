@@ -1,6 +1,7 @@
 """The synchronous twin: the same calls, the same results, from any thread."""
 
 import inspect
+import pickle
 import threading
 from collections.abc import AsyncGenerator, Iterator
 from typing import Any, get_args, get_origin
@@ -16,6 +17,7 @@ from twinledger.client import (
     Ledger,
     LedgerError,
     Operation,
+    OutcomeUnknown,
     SyncLedger,
     connect,
     connect_sync,
@@ -111,6 +113,30 @@ def test_many_transactions_go_through_a_window_of_any_size(
         outcomes = list(ledger.submit_many(_updates(100), window=window))
     assert sorted(outcome.position for outcome in outcomes) == list(range(100))
     assert all(outcome.receipt.committed for outcome in outcomes)
+
+
+@pytest.mark.parametrize("before", [0, 3, 100])
+def test_what_a_source_gave_before_it_failed_has_its_outcomes(
+    node: FakeNode, identity: Identity, before: int
+) -> None:
+    positions = list[int]()
+    with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
+        outcomes = ledger.submit_many([*_updates(before), [], *_updates(2)])
+        with pytest.raises(LedgerError, match="NO_OPERATIONS"):
+            positions.extend(outcome.position for outcome in outcomes)
+    assert sorted(positions) == list(range(before))
+    assert node.ledger.height == before
+
+
+def test_a_pickled_transaction_counts_as_sent(node: FakeNode, identity: Identity) -> None:
+    """Its original may have been sent since it was put into an outbox."""
+    with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
+        signed = ledger.sign(*_updates(1))
+        outbox = pickle.dumps(signed)
+        ledger.send(signed)
+        node.steps.append(Refusal("BAD_SIGNATURE"))
+        with pytest.raises(OutcomeUnknown):
+            ledger.send(pickle.loads(outbox))
 
 
 def test_a_source_is_read_in_the_callers_thread(node: FakeNode, identity: Identity) -> None:
