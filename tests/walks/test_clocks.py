@@ -139,3 +139,18 @@ def test_writes_go_on_after_most_clocks_were_a_year_ahead_for_one_write() -> Non
         writer.context().run(world.run, world.write_and_read(writer))
         set_clocks(world, 0)
         world.check()
+
+
+def test_nodes_warn_for_as_long_as_block_time_is_ahead_of_their_clocks() -> None:
+    def warnings() -> str:
+        status = ("node", "status", "--node", "utility-1", "--profile", world.profile("utility"))
+        return str(world.command(*status)["warnings"])
+
+    with simulated() as world:
+        world.check()
+        set_clocks(world, 300)
+        world.leader.context().run(world.run, world.write_and_read(world.leader))
+        set_clocks(world, 0)
+        assert "Block time is" in warnings()
+        world.run(asyncio.sleep(300))
+        assert warnings() == "[]"

@@ -1,6 +1,7 @@
 """Sequences that once failed in a walk or a review, each at its worst moment."""
 
 import asyncio
+import time
 from collections.abc import Iterator
 from dataclasses import replace
 from unittest.mock import patch
@@ -8,16 +9,19 @@ from unittest.mock import patch
 import pytest
 from click.testing import CliRunner
 
-from tests.walks.simulated import SimulatedWorld, Site, simulated
+from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
 from tests.walks.virtual_time import ON, Machine
 from tests.walks.walk import Kind, Step
 from twinledger.cli import key_rotation
 from twinledger.cli.verbs import root
+from twinledger.client import OutcomeUnknown, identities, twins
+from twinledger.client import operations as op
 from twinledger.consensus import election
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.node_keys import public_transports
 from twinledger.node.node_signatures import NodeSignatures, sign_with
+from twinledger.node.services.outcomes import Known, Outcomes
 
 
 @pytest.fixture
@@ -179,6 +183,93 @@ def test_without_a_leader_the_error_says_so_and_blames_no_dead_node(world) -> No
         for seconds in (5, 10, 30):
             with pytest.raises(LedgerError, match="NO_LEADER"):
                 world.run(ledger.linearize(timeout_seconds=seconds))
+
+
+def test_a_command_that_cannot_write_says_that_nobody_leads(world) -> None:
+    for site in world.up[2:]:
+        world.end(site, killed=True)
+    with pytest.raises(AssertionError, match=r"OUTCOME_UNKNOWN.*NO_LEADER") as raised:
+        world.command("twin", "set", TWIN, "flow=3", "--profile", world.profile("utility"))
+    assert "CONNECTION_LOST" not in str(raised.value)
+
+
+@pytest.mark.parametrize("page_size", [2, 500])
+def test_lists_and_traces_show_what_is_certified_while_certification_waits(
+    monkeypatch: pytest.MonkeyPatch, page_size: int
+) -> None:
+    monkeypatch.setattr(twins, "_PAGE_SIZE", page_size)
+    monkeypatch.setattr(identities, "_PAGE_SIZE", page_size)
+    with simulated(5) as world:
+        world.check()
+        caller = ("--profile", world.profile("utility"))
+
+        def add(*names: str) -> None:
+            for name in names:
+                world.command("twin", "create", name, *caller)
+                world.command("twin", "relate", TWIN, "feeds", name, *caller)
+                device = (f"utility/{name}", "--role", "device", "--out", world.folder / name)
+                world.command("identity", "add", *device, *caller)
+
+        def read() -> tuple[list[str], ...]:
+            listed = world.command("twin", "list", *caller)["twins"]
+            traced = world.command("twin", "trace", TWIN, *caller)["twins"]
+            admitted = world.command("identity", "list", "--member", "utility", *caller)
+            return (
+                [each["id"] for each in listed],
+                [each["id"] for each in traced],
+                [each["identity"] for each in admitted["identities"]],
+            )
+
+        add("a", "c", "e")
+        before = read()
+        off = world.up[-2:]
+        for site in off:
+            world.end(site, killed=True)
+        add("b", "d")
+        assert read() == before
+        with pytest.raises(AssertionError, match="TWIN_NOT_FOUND"):
+            world.command("twin", "trace", "b", *caller)
+        for site in off:
+            world.start(site)
+        world.check()
+        assert [len(each) for each in read()] == [len(each) + 2 for each in before]
+
+
+def test_a_write_that_one_node_answers_late_and_others_refuse_is_not_refused(
+    world, monkeypatch
+) -> None:
+    """Meanwhile the client's clock was set an hour back."""
+    late, caller = world.leader, replace(world.leader, machine=Machine("caller"))
+    following = Outcomes.next
+
+    async def never_answer(outcomes: Outcomes) -> Known:
+        known = await following(outcomes)
+        if ON.get() is late.machine:
+            caller.machine.ahead_s = -3_600
+            await asyncio.Event().wait()
+        return known
+
+    with world.connected(late, discover=True) as ledger:
+        order = ledger.sign(op.create_twin("order-1"))
+        with monkeypatch.context() as patched:
+            patched.setattr(Outcomes, "next", never_answer)
+            with pytest.raises(OutcomeUnknown, match="TOKEN_EXPIRED"):
+                caller.context().run(world.run, ledger.send(order))
+        world.run(asyncio.sleep(60))
+        assert world.run(ledger.twins.get("order-1")).version == 1
+
+
+def test_an_identity_that_expired_while_all_nodes_stood_still_is_refused(world) -> None:
+    key, until_us = world.folder / "meter.key", int((time.time() + 3_600) * 1e6)
+    device = ("utility/meter", "--role", "device", "--out", key, "--valid-until", until_us)
+    world.command("identity", "add", *device, "--profile", world.profile("utility"))
+    replace(world.trusted, key=key).save(world.folder / "meter.toml")
+    read = ("twin", "get", TWIN, "--profile", world.folder / "meter.toml")
+    world.command(*read)
+    assert "86400 s" in world.do(Step(Kind.PAUSE, which=1, amount=4))
+    with pytest.raises(AssertionError, match="IDENTITY_NOT_VALID"):
+        world.command(*read)
+    world.check()
 
 
 def test_the_status_of_a_devnet_says_that_the_callers_clock_is_wrong(world) -> None:

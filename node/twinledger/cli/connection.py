@@ -14,7 +14,7 @@ import click
 
 from twinledger.cli.options import DIRECTORY, FILE, SECONDS
 from twinledger.cli.passphrases import ask_passphrase
-from twinledger.client import Identity, Ledger, Profile, connect
+from twinledger.client import Identity, Ledger, OutcomeUnknown, Profile, connect
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -23,6 +23,7 @@ _OLD: Final = (
     "Warning: what can be proven is old. A node has executed height {}, but not enough members' "
     "nodes have signed it yet; `twinledger node status --node NODE` names those that are silent."
 )
+_LEADER_SECONDS: Final = 2.0
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 Result = TypeVar("Result")
@@ -97,6 +98,10 @@ class Connection:
             ) as ledger:
                 try:
                     return await work(ledger)
+                except OutcomeUnknown as error:
+                    if leaderless := await _without_leader(ledger):
+                        raise OutcomeUnknown(error.transaction, leaderless) from error
+                    raise
                 except LedgerError as error:
                     if error.code is not Code.NOT_AGREED:
                         raise
@@ -133,6 +138,16 @@ class Connection:
         own = self.target.identity.member
         found = [each.node_id for each in self.target.trusted.nodes]
         return next((["--node", each] for each in found if names.owner_of(each) == own), [])
+
+
+async def _without_leader(ledger: Ledger) -> str:
+    """Returns the nodes' error if they have no leader: a write only waits for one, in silence."""
+    try:
+        await ledger.linearize(timeout_seconds=_LEADER_SECONDS)
+    except LedgerError as error:
+        if error.code is Code.NO_LEADER:
+            return str(error).removesuffix(".")
+    return ""
 
 
 def connection_options(command: Command) -> Callable[..., Any]:

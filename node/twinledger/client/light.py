@@ -146,6 +146,7 @@ class Light:
         timeout_seconds: float | None = None,
         *,
         min_height: int = 0,
+        hint_height: int = 0,
         now: bool = True,
     ) -> Answered:
         """Asks for a claim and verifies it under a head that certifies all that was seen.
@@ -154,12 +155,20 @@ class Light:
             question: What is asked.
             timeout_seconds: How long to try.
             min_height: The head certifies at least this height.
+            hint_height: And this one, unless certification waits: the question was made of what a
+                node has executed by then.
             now: The claim must be of the head's own block, not of an older one.
 
         Raises:
             LedgerError: as `fresh` does; PROOF_INVALID for an answer to another question; what the
                 node refuses.
         """
+        if hint_height and not self._serves(hint_height, time.monotonic()):
+            self._asked_at = -FRESH_SECONDS
+            newest = await self.ask(question, timeout_seconds, min_height=min_height, now=now)
+            if newest.height >= hint_height or self.uncertified_height:
+                return newest
+            min_height = hint_height
         answered = await self._move(min_height, timeout_seconds, question, now=now)
         if answered is not None:
             return answered

@@ -169,8 +169,9 @@ def _read(content: dict[str, Any], folder: Path) -> Profile:
         raise ValueError("nodes is a list of at least one")
     found = tuple(_node(node, f"nodes[{i}]", insecure) for i, node in enumerate(nodes))
     first = content.get("first_node", "")
-    if first != "" and first not in [node.node_id for node in found]:
-        raise ValueError("first_node is the id of one of the nodes")
+    ids = [node.node_id for node in found]
+    if first != "" and first not in ids:
+        raise ValueError(f"first_node is {first!r}, not one of the ids {', '.join(ids)}")
     return Profile(chain_id, found, height, insecure, folder / key if key else None, first)
 
 

@@ -4,7 +4,8 @@ Every answer is as of a certified head that contains what this client itself was
 that is returned was proven. That nothing was left out is proven of a twin, a block, the consortium
 and the proposals; of lists, traces and watches it is not: a node can leave twins, identities or
 updates out, but not make any up. Which twins are in a list or a trace is asked first, as a hint;
-what they are is proven then.
+what they are is proven then. While certification waits, what a hint names above the certified head
+is left out.
 """
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
@@ -140,10 +141,13 @@ class VerifiedReads:
             wanted = dict.fromkeys([*ids, following] if following else ids, ())
             if not wanted:
                 return (), ""
-            found = await self.ask(proofs.parts(wanted), seconds, min_height=page.height)
+            found = await self._light.ask(proofs.parts(wanted), seconds, hint_height=page.height)
             twins = twins_of(found.claim, found.height)
             if following and following not in twins:
-                raise LedgerError(Code.ANSWER_UNPROVEN, f"the page ends at {following}: no twin")
+                if found.height >= page.height:
+                    detail = f"the page ends at {following}: no twin"
+                    raise LedgerError(Code.ANSWER_UNPROVEN, detail)
+                following = _last_certified([each for each in ids if each in twins])
             return [twins[each] for each in ids if each in twins], following
 
         while True:
@@ -181,12 +185,14 @@ class VerifiedReads:
             wanted: dict[str, list[str]] = {}
             for twin_id, key in keys[start : start + _AT_ONCE]:
                 wanted.setdefault(twin_id, []).extend([key] if key else [])
-            found = await self.ask(
-                proofs.parts(wanted), seconds, min_height=max(hint.height, height)
+            found = await self._light.ask(
+                proofs.parts(wanted), seconds, min_height=height, hint_height=hint.height
             )
             height = found.height
             proven_trace.merge(twins, found.claim, height)
         if request.twin_id not in twins:
+            if height < hint.height:  # it may not be certified yet
+                await self.version(request.twin_id, seconds)
             raise LedgerError(Code.ANSWER_UNPROVEN, f"no trace of {request.twin_id}")
         return proven_trace.walked(request, twins, hint, height)
 
@@ -253,7 +259,12 @@ class VerifiedReads:
         return Head(chain_id, found.header, header_hash(raw), found.certificate, found.height)
 
     async def state(
-        self, keys: Iterable[bytes], timeout_seconds: float | None, *, min_height: int = 0
+        self,
+        keys: Iterable[bytes],
+        timeout_seconds: float | None,
+        *,
+        min_height: int = 0,
+        hint_height: int = 0,
     ) -> tuple[dict[bytes, bytes | None], int]:
         """What keys of the state have, None for nothing, and the height they were proven at."""
         asked = sorted(set(keys))
@@ -261,7 +272,9 @@ class VerifiedReads:
         height = min_height
         for start in range(0, len(asked), _AT_ONCE):
             question = proofs.state(asked[start : start + _AT_ONCE])
-            found = await self.ask(question, timeout_seconds, min_height=height)
+            found = await self._light.ask(
+                question, timeout_seconds, min_height=height, hint_height=hint_height
+            )
             values |= {each.key: each.value for each in found.claim.values}
             height = found.height
         return values, height
@@ -376,7 +389,10 @@ class VerifiedReads:
             if following and following not in names:
                 # Names that nobody has go on for ever.
                 raise LedgerError(Code.ANSWER_UNPROVEN, f"the page ends at {following}, unlisted")
-            return await self._identities(names, page.height, seconds), following
+            proven = await self._identities(names, page.height, seconds)
+            if following:
+                following = _last_certified([each.identity for each in proven])
+            return proven, following
 
         while True:
             found, request.after_identity = await self._session.read(attempt)
@@ -391,11 +407,13 @@ class VerifiedReads:
     ) -> list[IdentityRecord]:
         keys = {name: identities.identity_key(IdentityName(name)) for name in names}
         wanted = [members.CONSORTIUM_KEY, *keys.values()]
-        values, _ = await self.state(wanted, seconds, min_height=height)
+        values, certified = await self.state(wanted, seconds, hint_height=height)
         consortium = members.Consortium.decode(values[members.CONSORTIUM_KEY] or b"")
         found = list[IdentityRecord]()
         for name, key in keys.items():
             raw = values[key]
+            if raw is None and certified < height:
+                continue
             if raw is None:
                 raise LedgerError(Code.ANSWER_UNPROVEN, f"it lists {name}, which is not there")
             record = identities.IdentityRecord.decode(IdentityName(name), raw)
@@ -410,6 +428,13 @@ def _matches(twin: Twin, request: twin_service_pb2.ListTwinsRequest) -> bool:
         and (not request.model or twin.model == request.model)
         and not (request.only_active and twin.retired)
     )
+
+
+def _last_certified(names: Sequence[str]) -> str:
+    """Returns where the next page begins: after a name that is proven, so that pages end."""
+    if not names:
+        raise LedgerError(Code.NOT_CERTIFIED, "nothing on a whole page of the list is certified")
+    return names[-1]
 
 
 def _check_ascending(after: str, found: Sequence[str], following: str) -> None:

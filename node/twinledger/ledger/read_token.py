@@ -106,7 +106,7 @@ class ReadToken:
         if self.issued_at_us > now_us + CLOCK_SKEW_US:
             ahead_s = (self.issued_at_us - now_us) / 1e6
             raise LedgerError(
-                Code.TOKEN_EXPIRED, f"its maker's clock is {ahead_s:.0f} s ahead of {source()}"
+                Code.TOKEN_EXPIRED, f"the caller's clock is {ahead_s:.0f} s ahead of {source()}"
             )
         if now_us > self.expires_at_us:
             since_s = (now_us - self.expires_at_us) / 1e6

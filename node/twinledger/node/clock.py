@@ -144,16 +144,17 @@ class Clock:
         """Return by what this node knows the time, for a sentence that judges a clock by it."""
         if not self._others:
             return "this node's time"
-        if self._is_confirmed():
+        if self.is_confirmed():
             return "the clocks of most nodes"
         return "this node's time, which most clocks do not confirm"
 
     def is_comparing(self) -> bool:
         """Return whether the next signals may move the time: after a start, or a clock's leap."""
         recent = self.timer_us() - self._confirmed_at_us < _COMPARING_US
-        return recent and not self._is_confirmed()
+        return recent and not self.is_confirmed()
 
-    def _is_confirmed(self) -> bool:
+    def is_confirmed(self) -> bool:
+        """Return whether most clocks agree with the time."""
         own = self.machine_us() - self.timer_us()
         every, now = (own, *self._others.values()), self._median(own)
         return 2 * sum(abs(each - now) <= WRONG_US for each in every) > len(every) > 1
@@ -210,5 +211,5 @@ class Clock:
             # was heard longest ago is left out: it may have been set since.
             del others[next(iter(self._gone))]
         self._others = others
-        if self._is_confirmed():
+        if self.is_confirmed():
             self._confirmed_at_us = self.timer_us()

@@ -22,16 +22,31 @@ def clock_warnings(clock: Clock) -> dict[NodeId | None, str]:
     """Return a sentence for each clock that is wrong, by node; None stands for this machine."""
     machines = [(None, clock.machine_ahead_us()), *clock.ahead_us().items()]
     return {
-        node: _sentence(node, ahead_us, clock.source())
+        node: _sentence(node, ahead_us, clock)
         for node, ahead_us in machines
         if abs(ahead_us) > WRONG_US
     }
 
 
-def _sentence(node: NodeId | None, ahead_us: int, source: str) -> str:
+def block_time_warnings(clock: Clock, block_time_us: int, lead_us: int) -> list[str]:
+    """Return a sentence if the newest block is dated further ahead than any block may be."""
+    ahead_us = block_time_us - clock.now_us()
+    if ahead_us <= lead_us + WRONG_US:
+        return []
+    return [
+        (
+            f"Block time is {ahead_us / 1e6:.0f} s ahead of {clock.source()}. It stands still "
+            "until then, and what is valid until an earlier time is over: see "
+            "docs/operations/time.md."
+        )
+    ]
+
+
+def _sentence(node: NodeId | None, ahead_us: int, clock: Clock) -> str:
     whose = "This machine's clock" if node is None else f"The clock of {node}"
     by = f"{abs(ahead_us) / 1e6:.0f} s {'ahead of' if ahead_us > 0 else 'behind'}"
-    return f"{whose} is {by} {source}. Set it: see docs/operations/time.md."
+    advice = "Set it" if clock.is_confirmed() else "Compare both with a clock outside"
+    return f"{whose} is {by} {clock.source()}. {advice}: see docs/operations/time.md."
 
 
 @dataclass(slots=True)

@@ -218,6 +218,7 @@ def test_whose_clock_is_wrong_is_said_as_far_as_a_node_can_tell():
     assert said.startswith("The clock of b is 61 s ahead of this node's time, which most clocks do")
     (said,) = clock_warnings(another.clock).values()
     assert said.startswith("The clock of a is 61 s behind this node's time, which most clocks do")
+    assert "Compare both with a clock outside" in said
     assert clock_warnings(World().add(99)[0].clock) == {}
 
 

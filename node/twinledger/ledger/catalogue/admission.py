@@ -36,8 +36,8 @@ ADMISSION: dict[Code, Entry] = {
     ),
     Code.OUTCOME_UNKNOWN: Entry(
         "What became of the transaction is not known",
-        "Submit the same bytes again, or ask GetTransaction; they never take effect twice. A new "
-        "transaction would. A receipt or EXPIRED settles it.",
+        "Ask `twinledger tx status ID` (GetTransaction), or submit the same bytes again: they "
+        "never take effect twice. A new transaction would. A receipt or EXPIRED settles it.",
         "DEADLINE_EXCEEDED",
         waiting_helps=True,
     ),

@@ -11,7 +11,7 @@ from twinledger.consortium.governed import agreed_nodes
 from twinledger.consortium.members import load_consortium
 from twinledger.node import heads_warnings, validity
 from twinledger.node.backing_up import BackingUp
-from twinledger.node.clock_watch import clock_warnings
+from twinledger.node.clock_watch import block_time_warnings, clock_warnings
 from twinledger.node.connections import ConnectionWatch
 from twinledger.node.disk_watch import DiskWatch
 from twinledger.node.duties import Duties
@@ -78,7 +78,7 @@ class OperatorService:
             disk_free_bytes=self.disk.free,
             uptime_us=int((time.monotonic() - self.started_s) * 1_000_000),
             version=version("twinledger"),
-            warnings=self._warnings(),
+            warnings=self._warnings(header.time_us),
             certificates=self._certificates(),
             shut_out=self.shutting_out.members,
             clock_ahead_us=self.replica.clock.machine_ahead_us(),
@@ -166,7 +166,8 @@ class OperatorService:
             for peer in self.replica.transport.peers.values()
         ]
 
-    def _warnings(self) -> list[str]:
+    def _warnings(self, block_time_us: int) -> list[str]:
+        consortium, clock = load_consortium(self.chain), self.replica.clock
         refusals = (self.duties.refusal(), self.disk.refusal())
         warnings = [refusal.message for refusal in refusals if refusal]
         if self.replica.core.leader is None:
@@ -174,17 +175,16 @@ class OperatorService:
                 "No leader is known: nothing is ordered until a majority of nodes talk."
             )
         warnings += self.leader_watch.warnings()
-        warnings += clock_warnings(self.replica.clock).values()
+        warnings += clock_warnings(clock).values()
+        warnings += block_time_warnings(clock, block_time_us, consortium.limits.max_clock_lead_us)
         warnings += self.shutting_out.warnings()
         warnings += self._unfollowed()
         warnings += self.connections.warnings()
         if self.records.insecure:
             warnings.append("Nothing is encrypted: transport.insecure is set in node.toml.")
         elif own := self.records.own:
-            warnings += [
-                said for said in [validity.warning(own, self.replica.clock.now_us())] if said
-            ]
-        warnings.extend(heads_warnings.warnings(self.heads, load_consortium(self.chain)))
+            warnings += [said for said in [validity.warning(own, clock.now_us())] if said]
+        warnings.extend(heads_warnings.warnings(self.heads, consortium))
         return warnings + [
             warning for peer in self.replica.transport.peers.values() for warning in peer.warnings
         ]
