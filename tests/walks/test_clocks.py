@@ -1,6 +1,7 @@
 """What wrong clocks do to whole nodes, and what happens when they are set."""
 
 import asyncio
+import re
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -151,6 +152,6 @@ def test_nodes_warn_for_as_long_as_block_time_is_ahead_of_their_clocks() -> None
         set_clocks(world, 300)
         world.leader.context().run(world.run, world.write_and_read(world.leader))
         set_clocks(world, 0)
-        assert "Block time is" in warnings()
-        world.run(asyncio.sleep(300))
+        (ahead_s,) = re.findall(r"Block time is (\d+) s ahead", warnings())
+        world.run(asyncio.sleep(int(ahead_s) - 5))  # any leader may be that far ahead
         assert warnings() == "[]"

@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 from unittest.mock import patch
 
 import pytest
@@ -21,6 +22,7 @@ from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.node_keys import public_transports
 from twinledger.node.node_signatures import NodeSignatures, sign_with
+from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.outcomes import Known, Outcomes
 
 
@@ -227,12 +229,38 @@ def test_lists_and_traces_show_what_is_certified_while_certification_waits(
             world.end(site, killed=True)
         add("b", "d")
         assert read() == before
+        assert world.command("twin", "trace", TWIN, *caller)["truncated"]
+        replace(world.trusted, key=world.folder / "a").save(world.folder / "a.toml")
+        with pytest.raises(AssertionError, match=r"certification waits.*--unverified"):
+            world.command("identity", "list", "--profile", world.folder / "a.toml")
         with pytest.raises(AssertionError, match="TWIN_NOT_FOUND"):
             world.command("twin", "trace", "b", *caller)
         for site in off:
             world.start(site)
         world.check()
         assert [len(each) for each in read()] == [len(each) + 2 for each in before]
+
+
+@pytest.mark.parametrize("waits", [True, False], ids=["waits for the certificate", "does not"])
+def test_a_list_has_what_its_node_executed_a_moment_ago(monkeypatch, waits: bool) -> None:
+    async def listed() -> list[str]:
+        return [each.id async for each in reader.twins.list()]
+
+    prove = LedgerService.prove
+
+    async def at_once(service: LedgerService, request: Any, caller: Any) -> bytes:
+        request.settled = False
+        return await prove(service, request, caller)
+
+    if not waits:
+        monkeypatch.setattr(LedgerService, "prove", at_once)
+    with simulated(round_trip_s=0.1) as world:
+        world.check()
+        with world.connected(world.leader) as reader, world.connected(world.leader) as writer:
+            for name in "abc":
+                world.run(listed())
+                world.run(writer.submit(op.create_twin(name)))
+                assert name in world.run(listed())
 
 
 def test_a_write_that_one_node_answers_late_and_others_refuse_is_not_refused(

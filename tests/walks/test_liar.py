@@ -243,27 +243,72 @@ def test_a_write_that_ends_its_callers_key_is_not_reported_as_refused(
                 )
 
 
-def test_an_admin_keeps_its_new_key_when_the_only_node_that_it_reaches_lies(monkeypatch) -> None:
+@pytest.mark.parametrize("honest", [0, 1, 3])
+def test_an_admin_keeps_its_new_key_however_many_honest_nodes_it_reaches(
+    monkeypatch: pytest.MonkeyPatch, honest: int
+) -> None:
     with simulated() as world:
         world.check()
         liar, victim = world.leader, world.follower
-        name, new = f"{victim.member}/admin", world.folder / "new.key"
+        cut_off = [site.address for site in world.up if site is not liar][honest:]
         order_and_refuse(monkeypatch, liar, Code.BAD_SIGNATURE)
-        submit = Session.submit
+        submit, first = Session.submit, Nodes.first
 
-        async def while_others_are_cut_off(session: Session, *args: Any, **kwargs: Any) -> Any:
-            first = Nodes.first
-            others = {site.address for site in world.up if site is not liar}
+        async def to_fewer_nodes(session: Session, *args: Any, **kwargs: Any) -> Any:
             with monkeypatch.context() as patched:
-                patched.setattr(Nodes, "first", lambda nodes, but: first(nodes, {*but, *others}))
+                patched.setattr(Nodes, "first", lambda nodes, but: first(nodes, {*but, *cut_off}))
                 return await submit(session, *args, **kwargs)
 
-        monkeypatch.setattr(Session, "submit", while_others_are_cut_off)
-        profile = world.profile(victim.member)
-        with pytest.raises(AssertionError, match=r"BAD_SIGNATURE.*keep new\.key"):
-            world.command("identity", "rotate", name, "--out", new, "--profile", profile)
+        monkeypatch.setattr(Session, "submit", to_fewer_nodes)
+        name, new = f"{victim.member}/admin", world.folder / "new.key"
+        caller = ("--profile", world.profile(victim.member))
+        code = "OUTCOME_UNKNOWN" if honest else "BAD_SIGNATURE"
+        with pytest.raises(AssertionError, match=rf'"code": "{code}".*keep both keys.*new\.key'):
+            world.command("identity", "rotate", name, "--out", new, *caller, "--node", liar.node_id)
         new.replace(world.key(victim.member))
-        world.command("identity", "list", "--profile", profile, "--node", victim.node_id)
+        world.command("identity", "list", *caller, "--node", victim.node_id)
+
+
+def test_a_vote_that_removes_the_voters_member_is_not_reported_as_refused(monkeypatch) -> None:
+    with simulated(5) as world:
+        world.check()
+        liar = world.leader
+        one, two, leaving, _ = (site for site in world.up if site is not liar)
+        govern(world, one, one, "propose", "remove", leaving.member)
+        govern(world, two, two, "vote", 1, "--approve")
+        order_and_refuse(monkeypatch, liar, Code.POOL_FULL)
+        with pytest.raises(AssertionError, match='"code": "OUTCOME_UNKNOWN"'):
+            govern(world, leaving, liar, "vote", 1, "--approve")
+
+
+@pytest.mark.parametrize("kind", ["twins", "identities"])
+def test_made_up_pages_above_the_certified_head_come_to_an_end(monkeypatch, kind: str) -> None:
+    pages = list[str]()
+
+    def lie(answer: Any) -> None:
+        name = f"z{len(pages):04}"
+        if hasattr(answer, "uncertified_height"):
+            answer.uncertified_height = 2**60
+        if hasattr(answer, "next_after_id"):
+            del answer.twins[:]
+            answer.twins.add(twin_id=name)
+            answer.next_after_id, answer.height = name, 2**60
+            pages.append(name)
+        if hasattr(answer, "next_after_identity"):
+            del answer.identities[:]
+            answer.identities.add(identity=f"z/{name}")
+            answer.next_after_identity, answer.height = f"z/{name}", 2**60
+            pages.append(name)
+
+    async def listed() -> list[Any]:
+        return [each async for each in getattr(ledger, kind).list()]
+
+    with simulated() as world:
+        world.check()
+        with world.connected(world.leader, discover=True) as ledger:
+            falsify(monkeypatch, world.leader, lie)
+            assert world.run(asyncio.wait_for(listed(), 5))
+        assert len(pages) == 1
 
 
 def test_the_key_of_a_rotation_that_a_block_rejected_is_deleted() -> None:

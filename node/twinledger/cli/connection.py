@@ -100,6 +100,7 @@ class Connection:
                     return await work(ledger)
                 except OutcomeUnknown as error:
                     if leaderless := await _without_leader(ledger):
+                        # Without one the write's own cause is only that time ran out.
                         raise OutcomeUnknown(error.transaction, leaderless) from error
                     raise
                 except LedgerError as error:

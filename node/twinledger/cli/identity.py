@@ -214,12 +214,13 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
 
     try:
         receipt = connection.signing_for(name).run(work)
-    except OutcomeUnknown:
-        raise
     except LedgerError as error:
         if connected and not isinstance(error, Rejected):
             # A node may lie about its refusal, and nobody can replace a member's only admin key.
-            advice = f"keep {out} until `twinledger identity list` shows which key counts"
+            advice = (
+                f"keep both keys, as the change may count now or later: once the old key is "
+                f"refused, use the new one in {out} (public key {made.public_key.hex()})"
+            )
             raise LedgerError(error.code, f"{error.detail}; {advice}".lstrip("; ")) from error
         out.unlink(missing_ok=True)
         raise

@@ -178,7 +178,7 @@ def trace(
     for twin in found.twins:
         click.echo("  " * twin.depth + twin.id + (f"  ({twin.model})" if twin.model else ""))
     if found.truncated:
-        click.echo("... and more: raise --depth", err=True)
+        click.echo("... and maybe more: beyond --depth, or changed and not certified yet", err=True)
 
 
 @click.command(

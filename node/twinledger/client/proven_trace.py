@@ -47,7 +47,7 @@ def walked(
     return Trace(
         tuple(TracedTwin(twin_id, twins[twin_id].model, d) for twin_id, d in depths.items()),
         tuple(e for e in met if e.source_id in depths and e.target_id in depths),
-        hint.truncated,
+        hint.truncated or height < hint.height,
         height,
     )
 

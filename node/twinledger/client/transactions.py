@@ -40,9 +40,11 @@ class Deliveries:
 
     Attributes:
         open: How many there are.
+        may_end_keys: Whether the transaction's effect may be that nodes refuse its sender.
     """
 
     open: int = 0
+    may_end_keys: bool = False
 
     def __reduce__(self) -> tuple[type["Deliveries"], tuple[int]]:
         """A pickled transaction counts as sent: its original may be sent later."""
@@ -67,7 +69,9 @@ class Deliveries:
 
     def end(self, failure: LedgerError) -> None:
         """Notes what a node answered, or why it did not."""
-        if isinstance(failure, NotTaken):
+        # An honest node may refuse the sender just because a liar has had the transaction ordered.
+        own_effect = self.may_end_keys and failure.code in _KEY_ENDED
+        if isinstance(failure, NotTaken) and not own_effect:
             self.open -= 1
 
 
@@ -85,14 +89,12 @@ class SignedTransaction:
         raw: The serialized SignedTransaction, never encoded again.
         expires_at_us: The last block time at which it may be executed.
         deliveries: How often it was sent. Bytes that were signed elsewhere count as sent.
-        may_end_keys: Whether its effect may be that nodes refuse the token of its sender.
     """
 
     id: bytes
     raw: bytes
     expires_at_us: int
     deliveries: Deliveries = field(default_factory=_from_elsewhere, compare=False, repr=False)
-    may_end_keys: bool = field(default=True, compare=False, repr=False)
 
     def check_size(self) -> None:
         """Refuses what no node would take: gRPC's own refusal does not tell what was read.
@@ -127,9 +129,7 @@ class SignedTransaction:
         A node refuses by what it knows: another may hold the transaction in a block by now. So a
         refusal is the outcome only where no node may have it.
         """
-        # Honest nodes may refuse the token just because a liar has had the transaction ordered.
-        own_effect = self.may_end_keys and failure.code in _KEY_ENDED
-        if own_effect or isinstance(failure, Unconfirmed):
+        if isinstance(failure, Unconfirmed):
             self.deliveries.leave_open()
         if not self.deliveries.open or isinstance(failure, NoEffect | OutcomeUnknown):
             return failure
@@ -161,7 +161,8 @@ def sign_transaction(
     body = build_body(chain_id, named, operations, expires_at_us, os.urandom(SALT_SIZE))
     raw = assemble(body, [signature(body, author.key) for author in authors])
     may_end_keys = any(each.WhichOneof("kind") in _MAY_END_KEYS for each in operations)
-    return SignedTransaction(transaction_id(body), raw, expires_at_us, Deliveries(), may_end_keys)
+    deliveries = Deliveries(may_end_keys=may_end_keys)
+    return SignedTransaction(transaction_id(body), raw, expires_at_us, deliveries)
 
 
 def _author(identity: Identity) -> Author:

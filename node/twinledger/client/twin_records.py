@@ -224,7 +224,8 @@ class Trace:
     Attributes:
         twins: Nearest first; the start itself at depth 0.
         relationships: Those between them.
-        truncated: Whether a limit cut the search short.
+        truncated: Whether some may be missing: a limit cut the search short, or certification
+            waits, and what was unrelated since is not followed.
         height: The height it was read at.
     """
 

@@ -4,8 +4,8 @@ Every answer is as of a certified head that contains what this client itself was
 that is returned was proven. That nothing was left out is proven of a twin, a block, the consortium
 and the proposals; of lists, traces and watches it is not: a node can leave twins, identities or
 updates out, but not make any up. Which twins are in a list or a trace is asked first, as a hint;
-what they are is proven then. While certification waits, what a hint names above the certified head
-is left out.
+what they are is proven then. While certification waits, the hint is newer than the proof, and only
+what both have is returned.
 """
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
@@ -62,6 +62,7 @@ _AT_ONCE = 500
 """Keys asked for in one question; a node takes twice as many."""
 _FIRST_SECONDS = 4.0
 """How long members wait for the first certified head of all; connecting has waited as long."""
+_WAITS = "cannot be proven while certification waits; commands show it with --unverified"
 
 
 class VerifiedReads:
@@ -407,7 +408,13 @@ class VerifiedReads:
     ) -> list[IdentityRecord]:
         keys = {name: identities.identity_key(IdentityName(name)) for name in names}
         wanted = [members.CONSORTIUM_KEY, *keys.values()]
-        values, certified = await self.state(wanted, seconds, hint_height=height)
+        try:
+            values, certified = await self.state(wanted, seconds, hint_height=height)
+        except LedgerError as error:
+            # That a name is not there yet is proven only to those who may read everything.
+            if error.code is Code.ACCESS_DENIED and self.uncertified_height:
+                raise LedgerError(Code.ANSWER_UNPROVEN, f"the list {_WAITS}") from error
+            raise
         consortium = members.Consortium.decode(values[members.CONSORTIUM_KEY] or b"")
         found = list[IdentityRecord]()
         for name, key in keys.items():
@@ -433,7 +440,7 @@ def _matches(twin: Twin, request: twin_service_pb2.ListTwinsRequest) -> bool:
 def _last_certified(names: Sequence[str]) -> str:
     """Returns where the next page begins: after a name that is proven, so that pages end."""
     if not names:
-        raise LedgerError(Code.NOT_CERTIFIED, "nothing on a whole page of the list is certified")
+        raise LedgerError(Code.ANSWER_UNPROVEN, f"a whole page of the list {_WAITS}")
     return names[-1]
 
 

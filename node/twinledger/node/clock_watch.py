@@ -36,7 +36,7 @@ def block_time_warnings(clock: Clock, block_time_us: int, lead_us: int) -> list[
     return [
         (
             f"Block time is {ahead_us / 1e6:.0f} s ahead of {clock.source()}. It stands still "
-            "until then, and what is valid until an earlier time is over: see "
+            "until clocks reach it, and what is valid until an earlier time is over: see "
             "docs/operations/time.md."
         )
     ]
