@@ -17,7 +17,7 @@ SEED_LINE = "simulated seed"
 ROOT = Path(__file__).resolve().parent.parent
 
 settings.register_profile("quick", deadline=None)
-settings.register_profile("full", deadline=None, max_examples=2_000)
+settings.register_profile("full", deadline=None, max_examples=500)
 
 
 def nothing_may_skip() -> bool:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from functools import cache
 from typing import Any, Self
 
 from tests.unit.execution.chain import START_US, member, node, signer
@@ -37,6 +38,7 @@ from twinledger.ledger.receipt import Event
 DAY_US = 86_400_000_000
 
 
+@cache
 def join_of(name: str, port: int, node_id: str = "") -> bytes:
     """The join file of a member with keys that follow from its names."""
     joining = member(name, port)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cache
 
 from twinledger.client.operations import admit_identity
 from twinledger.consensus import Configuration, EntryKind, NodeId
@@ -41,6 +42,7 @@ SECOND_US = 1_000_000
 _KEYS: dict[bytes, SigningKey] = {}
 
 
+@cache
 def signer(identity: str) -> Signer:
     """An identity with a key that follows from its name."""
     key = SigningKey.load(identity.encode().ljust(32, b"."))

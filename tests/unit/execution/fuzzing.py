@@ -7,7 +7,10 @@ Each interpreter comes to the same digest, whatever its hash seed. An exception 
 
 import hashlib
 import sys
+from functools import lru_cache
 from typing import Final
+
+import nacl.bindings
 
 from tests.unit.execution.chain import Chain
 from tests.unit.execution.hostile import Hostile, copied, founded
@@ -56,4 +59,7 @@ def main(first_seed: int, transactions: int) -> None:
 
 
 if __name__ == "__main__":
+    # A quarter of the time would go into checking the same join files and key proofs again.
+    for name in ("crypto_sign_open", "crypto_core_ed25519_is_valid_point"):
+        setattr(nacl.bindings, name, lru_cache(10_000)(getattr(nacl.bindings, name)))
     main(*map(int, sys.argv[1:]))
