@@ -530,10 +530,18 @@ class EvilPeer:
         """Hang up on all, and answer each that dials again with a lie."""
         self._lie = lie
         self._deceived.clear()
-        await self._server.stop(None)
-        await self._listen()
+        restarting = asyncio.create_task(self._restart())
+        try:
+            await asyncio.shield(restarting)
+        finally:
+            # An attack ends by cancellation, and a gRPC server whose stop is cancelled never stops.
+            await restarting
         async with self._greeted:
             await self._greeted.wait_for(lambda: self._deceived >= self._others.keys())
+
+    async def _restart(self) -> None:
+        await self._server.stop(None)
+        await self._listen()
 
     async def _exchange(self, requests: AsyncIterator[bytes], context: Any) -> AsyncIterator[bytes]:
         greeting = pb.ExchangeRequest.FromString(await anext(requests)).hello
