@@ -2,9 +2,9 @@
 
 import grpc
 
-from twinledger.client.certificates import host_names, to_pem
-from twinledger.client.channels import Credential
-from twinledger.node import certificates
+from twinledger.credentials import transport_certificates as certificates
+from twinledger.credentials.certificates import host_names, to_pem
+from twinledger.credentials.channels import Credential
 
 
 def credential(node_id: str) -> Credential:

@@ -27,7 +27,6 @@ from scripts.benchmark.held_node import TURNS
 from scripts.benchmark.load import Measurement, closed_loop
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client.access_operations import put_rule, rule
-from twinledger.client.channels import open_channel
 from twinledger.client.operations import (
     Operation,
     admit_identity,
@@ -40,6 +39,8 @@ from twinledger.client.read_tokens import ReadTokens, TokenChannel
 from twinledger.consensus import Append, Entry, EntryKind, Index, NodeId, Term, make_entry
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.nodes import Node
+from twinledger.credentials.channels import open_channel
+from twinledger.credentials.node_keys import NodeKeys
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry, node_keys_folder
@@ -48,7 +49,6 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.roles import Role
 from twinledger.node.consensus_wire import encode
-from twinledger.node.node_keys import NodeKeys
 from twinledger.node.proposer import FORWARD_BYTES
 from twinledger.v1 import ledger_service_pb2 as ledger_pb
 from twinledger.v1 import peer_service_pb2 as peer_pb

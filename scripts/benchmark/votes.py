@@ -11,7 +11,6 @@ from typing import Final
 
 import click
 
-from twinledger.client.channels import Credential
 from twinledger.consensus import (
     Append,
     AppendAccepted,
@@ -25,9 +24,11 @@ from twinledger.consensus import (
     make_entry,
 )
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials import transport_certificates as certificates
+from twinledger.credentials.channels import Credential
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.names import MemberName
-from twinledger.node import certificates, consensus_wire, peer_bounds
+from twinledger.node import consensus_wire, peer_bounds
 from twinledger.node.node_records import NodeRecords
 from twinledger.node.node_signatures import NodeSignatures, sign_with
 from twinledger.v1.peer_service_pb2 import ConsensusBatch, ExchangeRequest

@@ -24,11 +24,12 @@ from tests.integration.test_connections import HTTP2_BEGINS
 from tests.integration.test_floods import FLOODER, NO_CALLS
 from twinledger.client import Identity
 from twinledger.client import operations as op
-from twinledger.client.certificates import to_pem
-from twinledger.client.channels import open_channel
 from twinledger.consensus import Configuration, NodeId, Term
 from twinledger.consensus.mandate import Mandate, Statement, statement
 from twinledger.consortium.genesis import Genesis
+from twinledger.credentials.certificates import to_pem
+from twinledger.credentials.channels import open_channel
+from twinledger.credentials.node_keys import NodeKeys
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.cosignature import cosign
@@ -37,7 +38,6 @@ from twinledger.ledger.evidence import SignedHead
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.node import heads_wire
-from twinledger.node.node_keys import NodeKeys
 from twinledger.node.node_signatures import sign_with
 from twinledger.node.transport import PROTOCOL_VERSION
 from twinledger.storage.snapshot_format import CHUNK_BYTES, Manifest, chunk_hash

@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 from tests.integration.single_node import SingleNode
 from tests.unit.client.fake_node import Refusal, abort
 from twinledger.client import Profile, TrustedNode
-from twinledger.client.certificates import to_pem
+from twinledger.credentials.certificates import to_pem
 
 Lie = Callable[[str, Message], Message]
 """What is answered in the place of a method's true answer."""

@@ -16,17 +16,17 @@ from grpc_status import rpc_status
 from tests.integration.calling import calling_as
 from tests.transport_keys import channel
 from twinledger.client import Identity
-from twinledger.client.channels import Credential
 from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member
+from twinledger.credentials.channels import Credential
+from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.devnet.creation import HOST, free_ports
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.configuration import load
-from twinledger.node.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.node.running import Node as RunningNode
 from twinledger.storage import DataFolder
 from twinledger.storage.disk_room import FreeBytes, free_bytes

@@ -12,7 +12,7 @@ from tests.transport_keys import channel
 from twinledger.client import Identity, connect
 from twinledger.client import operations as op
 from twinledger.client.failures import from_rpc
-from twinledger.client.profile import TrustedNode
+from twinledger.credentials.profile import TrustedNode
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.ledger.errors import Code

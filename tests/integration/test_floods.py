@@ -17,7 +17,7 @@ import pytest
 from tests.integration.single_node import SingleNode
 from tests.integration.test_connections import idle
 from tests.unit.ledger.wire import create, set_, update
-from twinledger.client.certificates import to_pem
+from twinledger.credentials.certificates import to_pem
 from twinledger.ledger.read_token import METADATA_KEY, make_token
 from twinledger.node.services.methods import TRANSACTIONS
 from twinledger.v1 import ledger_service_pb2 as pb

@@ -14,10 +14,10 @@ from tests.integration.accounts import WITHIN_S
 from tests.integration.single_node import SingleNode, code_of, detail_of
 from tests.integration.test_peer_stream import HONEST, OTHER, hello, refusal
 from tests.transport_keys import channel, credential
-from twinledger.client.channels import Credential
-from twinledger.client.diagnosis import diagnose
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials.channels import Credential
+from twinledger.credentials.diagnosis import diagnose
 from twinledger.ledger.names import MemberName
 from twinledger.node.assembly import diallings
 from twinledger.node.clock import machine_us

@@ -19,11 +19,11 @@ from twinledger.cli.signing_key_rotation import rotate_signing
 from twinledger.client import Code, Identity, Ledger, LedgerError, Role, connect
 from twinledger.client import operations as op
 from twinledger.client.governance_operations import update_node
+from twinledger.credentials.node_keys import LOG, WITNESS
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry, key_path
 from twinledger.node.configuration import Configuration, load
-from twinledger.node.node_keys import LOG, WITNESS
 
 
 @pytest.fixture(scope="module")

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.single_node import SingleNode
+from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger.key_file import SealCost, StoredKey
-from twinledger.node.node_keys import NodeKeys
 from twinledger.storage import DataFolder
 
 EX_DATAERR, EX_CONFIG = 65, 78

@@ -19,11 +19,11 @@ from twinledger.client import Identity
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import Member
+from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import sign
 from twinledger.node.configuration import load
 from twinledger.node.foundation import Foundation
-from twinledger.node.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.node.running import Node
 from twinledger.storage import ChainProofs, DataFolder
 from twinledger.v1 import ledger_service_pb2 as pb

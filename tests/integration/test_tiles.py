@@ -31,8 +31,8 @@ from tests.unit.node.tiles.tlog_client import TlogClient, leaf_hash
 from twinledger.cli.verbs import root
 from twinledger.client import Identity, Profile, Role
 from twinledger.client import operations as op
-from twinledger.client.certificates import host_names, to_pem
 from twinledger.consensus import EntryKind
+from twinledger.credentials.certificates import host_names, to_pem
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName

@@ -18,9 +18,9 @@ from twinledger.cli.verbs import root
 from twinledger.client import OutcomeUnknown, identities, twins
 from twinledger.client import operations as op
 from twinledger.consensus import election
+from twinledger.credentials.node_keys import public_transports
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import LedgerError
-from twinledger.node.node_keys import public_transports
 from twinledger.node.node_signatures import NodeSignatures, sign_with
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.outcomes import Known, Outcomes

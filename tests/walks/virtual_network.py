@@ -26,9 +26,9 @@ import grpc
 import grpc.aio
 
 from tests.walks.virtual_time import ON, Machine
-from twinledger.client import diagnosis
-from twinledger.client.certificates import host_names, to_der
-from twinledger.client.diagnosis import Seen
+from twinledger.credentials import diagnosis
+from twinledger.credentials.certificates import host_names, to_der
+from twinledger.credentials.diagnosis import Seen
 from twinledger.node import connections, ports
 
 DELAY_S: Final = 0.002

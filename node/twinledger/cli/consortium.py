@@ -17,9 +17,9 @@ from twinledger.cli.parts import load_part
 from twinledger.cli.passphrases import ask_passphrase, new_passphrase, sealed_option
 from twinledger.cli.recover import recover
 from twinledger.client import Consortium, Identity, Ledger, Member, Profile
-from twinledger.client.certificates import fingerprint
 from twinledger.client.governance import Governed
 from twinledger.client.proven_records import consortium_of
+from twinledger.credentials.certificates import fingerprint
 
 _JOIN_EXAMPLE = """
 twinledger consortium join init D --member utility --node utility-1 \\

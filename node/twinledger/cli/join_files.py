@@ -4,8 +4,8 @@ from pathlib import Path
 
 from twinledger.cli.files import read_file
 from twinledger.consortium.join_file import JoinFile
+from twinledger.credentials.transport_certificates import check
 from twinledger.ledger.errors import Code
-from twinledger.node.certificates import check
 
 
 def read_join_file(path: Path) -> JoinFile:

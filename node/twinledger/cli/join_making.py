@@ -10,10 +10,10 @@ from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.members import Admin, Member
+from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.node.node_keys import NodeKeys
 
 JOIN_FILE: Final = "join.json"
 _DAY_US: Final = 86_400_000_000

@@ -10,20 +10,20 @@ from typing import Final
 from twinledger.cli.connection import Connection
 from twinledger.cli.passphrases import ask_passphrase
 from twinledger.client import Ledger, NodeRecord, Operation, OutcomeUnknown, Profile
-from twinledger.client.diagnosis import look
 from twinledger.client.governance_operations import update_node
-from twinledger.client.key_files import read_key, read_public
 from twinledger.client.proven_records import consortium_of
-from twinledger.devnet.layout import profile_path
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.key_file import Purpose
-from twinledger.node.configuration import Configuration
-from twinledger.node.node_keys import (
+from twinledger.credentials.diagnosis import look
+from twinledger.credentials.key_files import read_key, read_public
+from twinledger.credentials.node_keys import (
     add_transport,
     forget_transports,
     public_transports,
     transport_files,
 )
+from twinledger.devnet.layout import profile_path
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.key_file import Purpose
+from twinledger.node.configuration import Configuration
 
 _SHOWN_SECONDS: Final = 30.0
 _POLL_SECONDS: Final = 0.1

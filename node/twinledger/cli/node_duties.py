@@ -15,7 +15,7 @@ from twinledger.cli.options import DIRECTORY, FILE, SECONDS, json_option
 from twinledger.cli.output import print_json
 from twinledger.cli.passphrases import ask_passphrase
 from twinledger.client import Identity, OperatedNode, connect
-from twinledger.client.profile import Profile
+from twinledger.credentials.profile import Profile
 from twinledger.devnet.layout import DEFAULT_IDENTITY
 
 Command = TypeVar("Command", bound=Callable[..., Any])

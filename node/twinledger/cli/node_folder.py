@@ -11,10 +11,10 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.join_file import JoinFile
 from twinledger.consortium.members import Node
+from twinledger.credentials.node_keys import check_public_keys, public_transports
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.configuration import load
-from twinledger.node.node_keys import check_public_keys, public_transports
 from twinledger.storage import DataFolder
 
 Nodes: TypeAlias = Sequence[tuple[MemberName, Node]]

@@ -10,7 +10,7 @@ from twinledger.cli.exampled import ExampledCommand
 from twinledger.cli.options import FILE, json_option
 from twinledger.cli.output import print_json
 from twinledger.cli.parts import load_part
-from twinledger.client.certificates import fingerprint
+from twinledger.credentials.certificates import fingerprint
 
 
 @click.command(

@@ -11,9 +11,9 @@ from twinledger.cli.exampled import ExampledCommand
 from twinledger.cli.options import FILE, json_option
 from twinledger.cli.output import print_json
 from twinledger.client import Ledger
-from twinledger.client.certificates import host_names, to_pem
-from twinledger.client.profile import TrustedNode
 from twinledger.client.read_tokens import bearer_token
+from twinledger.credentials.certificates import host_names, to_pem
+from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger.checkpoint import head_of, origin_of
 from twinledger.ledger.cosignature import verifier_key
 from twinledger.ledger.errors import Code, LedgerError

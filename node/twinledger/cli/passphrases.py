@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import click
 
-from twinledger.client.key_files import FILE_VARIABLE, VARIABLE, passphrase_of_environment
+from twinledger.credentials.key_files import FILE_VARIABLE, VARIABLE, passphrase_of_environment
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 

@@ -14,12 +14,12 @@ from twinledger.cli.output import print_json
 from twinledger.cli.parts import load_part
 from twinledger.cli.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
-from twinledger.client.profile import TrustedNode
 from twinledger.consortium.join_file import JoinFile
 from twinledger.consortium.recovery.conflict import double_signers
 from twinledger.consortium.recovery.file import RecoveryFile, draft
 from twinledger.consortium.recovery.judging import judge, judge_content, missing
 from twinledger.consortium.recovery.statement import SignedStatement
+from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer

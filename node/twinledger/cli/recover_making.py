@@ -9,7 +9,6 @@ from twinledger.cli.files import read_file, write_new_file
 from twinledger.cli.join_making import JOIN_FILE
 from twinledger.cli.node_folder import config_text, new_config
 from twinledger.client import Identity
-from twinledger.client.key_files import AskPassphrase
 from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.join_file import JoinFile
@@ -17,10 +16,11 @@ from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import RecoveryFile, draft
 from twinledger.consortium.recovery.judging import judge, judge_content
 from twinledger.consortium.recovery.statement import LOG_LINE, SignedStatement, build_statement
+from twinledger.credentials.key_files import AskPassphrase
+from twinledger.credentials.node_keys import check_public_keys, newest_log_key
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import MessageSigner
 from twinledger.node.configuration import load
-from twinledger.node.node_keys import check_public_keys, newest_log_key
 from twinledger.node.recovering import begin_folder, survivor
 from twinledger.proofs.verify import at_fork
 

@@ -8,19 +8,19 @@ from typing import Any, Final
 from twinledger.cli.connection import Connection
 from twinledger.cli.key_rotation import owner, record_of, send, usual_passphrase
 from twinledger.client import Ledger, OutcomeUnknown
-from twinledger.client.diagnosis import look
 from twinledger.client.governance_operations import update_node
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.key_proof import prove_key
-from twinledger.ledger.keys import SigningKey
-from twinledger.node.configuration import Configuration
-from twinledger.node.node_keys import (
+from twinledger.credentials.diagnosis import look
+from twinledger.credentials.node_keys import (
     LOG,
     WITNESS,
     add_signing_key,
     forget_signing_keys,
     public_transports,
 )
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.key_proof import prove_key
+from twinledger.ledger.keys import SigningKey
+from twinledger.node.configuration import Configuration
 from twinledger.storage.head_mark import NextSigner
 
 _TAKEN_SECONDS: Final = 60.0

@@ -46,11 +46,9 @@ if TYPE_CHECKING:
     )
     from twinledger.client.evidence import ListedEvidence
     from twinledger.client.failures import Expired, OutcomeUnknown, Rejected
-    from twinledger.client.identity import Identity
     from twinledger.client.ledger import Ledger
     from twinledger.client.operating import Leadership, OperatedNode, ShutOut
     from twinledger.client.operations import Change, Operation
-    from twinledger.client.profile import Profile, TrustedNode
     from twinledger.client.proofs import Proof, Question, TrustedHead
     from twinledger.client.receipts import (
         Cursor,
@@ -76,6 +74,8 @@ if TYPE_CHECKING:
     from twinledger.client.twins import Direction
     from twinledger.client.values import PropertyValue, Value
     from twinledger.client.window import Outcome
+    from twinledger.credentials.identity import Identity
+    from twinledger.credentials.profile import Profile, TrustedNode
     from twinledger.ledger.access import Effect, Permission
     from twinledger.ledger.canonical import Timestamp
     from twinledger.ledger.errors import Code, LedgerError
@@ -156,11 +156,11 @@ _HOMES: Final = {
     "twinledger.client.consortium_records": "Consortium IdentityRecord Member NodeRecord",
     "twinledger.client.evidence": "ListedEvidence",
     "twinledger.client.failures": "Expired OutcomeUnknown Rejected",
-    "twinledger.client.identity": "Identity",
+    "twinledger.credentials.identity": "Identity",
     "twinledger.client.ledger": "Ledger",
     "twinledger.client.operating": "Leadership OperatedNode ShutOut",
     "twinledger.client.operations": "Change Operation",
-    "twinledger.client.profile": "Profile TrustedNode",
+    "twinledger.credentials.profile": "Profile TrustedNode",
     "twinledger.client.proofs": "Proof Question TrustedHead",
     "twinledger.client.receipts": "Cursor Receipt ReceiptEvent Stage TransactionStatus Wait",
     "twinledger.client.synchronous": "SyncLedger connect_sync",

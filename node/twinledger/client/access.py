@@ -5,11 +5,11 @@ from datetime import datetime
 
 from twinledger.client import access_operations as build
 from twinledger.client.access_records import Explanation, TwinPolicy
-from twinledger.client.identity import Identity
 from twinledger.client.operations import Operation
 from twinledger.client.reads import Reads
 from twinledger.client.receipts import Receipt
 from twinledger.client.session import Session, receipt_of
+from twinledger.credentials.identity import Identity
 from twinledger.ledger.access import Effect, Permission
 
 

@@ -11,19 +11,19 @@ from twinledger.client.attempts import LATE_SECONDS, Deadline
 from twinledger.client.consortium_records import Consortium, ask_consortium
 from twinledger.client.failures import MISTAKEN, RETRYABLE
 from twinledger.client.head_file import HeadFile
-from twinledger.client.identity import Identity
 from twinledger.client.ledger import Ledger
 from twinledger.client.ledger_time import LIFETIME_US
 from twinledger.client.light import Light
 from twinledger.client.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
 from twinledger.client.plain_reads import PlainReads
 from twinledger.client.polling import ask_all
-from twinledger.client.profile import Profile
 from twinledger.client.proven_records import consortium_of
 from twinledger.client.read_tokens import ReadTokens
 from twinledger.client.session import TIMEOUT_SECONDS, Session
 from twinledger.client.verified_reads import VerifiedReads
 from twinledger.consortium import members
+from twinledger.credentials.identity import Identity
+from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.standing import Standing
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse

@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 
 from twinledger.client.nodes import Node
-from twinledger.client.profile import TrustedNode
 from twinledger.consortium import identities
+from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger.operations import Role
 from twinledger.v1 import consortium_service_pb2
 

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from twinledger.client.atomic_file import replace_file
+from twinledger.credentials.atomic_file import replace_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.standing import Standing
 from twinledger.proofs.verify import trusted_head

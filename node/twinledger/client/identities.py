@@ -7,12 +7,12 @@ from twinledger.client import building, operations
 from twinledger.client.consortium_records import IdentityRecord
 from twinledger.client.governance import read_governed
 from twinledger.client.governance_operations import rotate_key
-from twinledger.client.identity import Identity
 from twinledger.client.operations import Operation
 from twinledger.client.reads import Reads
 from twinledger.client.receipts import Receipt
 from twinledger.client.session import Session, receipt_of
 from twinledger.consortium.identities import endorse_admin
+from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.operations import Role
 from twinledger.v1 import consortium_service_pb2

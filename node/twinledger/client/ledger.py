@@ -11,13 +11,11 @@ from twinledger.client.consortium_records import Consortium
 from twinledger.client.evidence import ListedEvidence, read_evidence
 from twinledger.client.governance import Governed
 from twinledger.client.identities import Identities
-from twinledger.client.identity import Identity
 from twinledger.client.many import ManyItem, outcomes_of
 from twinledger.client.nodes import Node
 from twinledger.client.operating import OperatedNode
 from twinledger.client.operations import Operation
 from twinledger.client.pipeline import Pipeline
-from twinledger.client.profile import Profile
 from twinledger.client.proofs import Proof, Question, TrustedHead, verified
 from twinledger.client.reads import Reads
 from twinledger.client.receipts import Cursor, Receipt, TransactionStatus, Wait
@@ -30,6 +28,8 @@ from twinledger.client.window import Outcome
 from twinledger.consensus import NodeId
 from twinledger.consortium.node_changes import endorse_witness
 from twinledger.consortium.proposals import Proposal
+from twinledger.credentials.identity import Identity
+from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.governance_operations import KeyEndorsement
 from twinledger.v1 import ledger_service_pb2, operator_service_pb2

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Final, cast
 
 import grpc.aio
 
-from twinledger.client.certificates import fingerprint
-from twinledger.client.channels import is_connected, open_channel
-from twinledger.client.diagnosis import diagnose
-from twinledger.client.profile import Profile
 from twinledger.client.read_tokens import ReadTokens, TokenChannel
+from twinledger.credentials.certificates import fingerprint
+from twinledger.credentials.channels import is_connected, open_channel
+from twinledger.credentials.diagnosis import diagnose
+from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import grpc.aio
 
-from twinledger.client.identity import Identity
+from twinledger.credentials.identity import Identity
 from twinledger.ledger.read_token import BOOTSTRAP_METHOD, METADATA_KEY, make_token
 
 _RENEW_SECONDS: Final = 20.0

@@ -7,15 +7,15 @@ from typing import Final, TypeVar
 
 from twinledger.client.attempts import LATE_SECONDS, Attempts, Deadline
 from twinledger.client.failures import Expired, Rejected
-from twinledger.client.identity import Identity
 from twinledger.client.ledger_time import LedgerTime
 from twinledger.client.nodes import Node, Nodes
 from twinledger.client.operations import Operation
 from twinledger.client.polling import confirmed_height
-from twinledger.client.profile import Profile
 from twinledger.client.receipts import Receipt, Stage, TransactionStatus, Wait
 from twinledger.client.seen import Seen
 from twinledger.client.transactions import SignedTransaction, sign_transaction
+from twinledger.credentials.identity import Identity
+from twinledger.credentials.profile import Profile
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import Signer

@@ -14,12 +14,10 @@ from twinledger.client.connecting import connect
 from twinledger.client.consortium_records import Consortium
 from twinledger.client.evidence import ListedEvidence
 from twinledger.client.governance import Governed
-from twinledger.client.identity import Identity
 from twinledger.client.ledger import WINDOW, Ledger
 from twinledger.client.loop_thread import LoopThread
 from twinledger.client.many import ManyItem
 from twinledger.client.operations import Operation
-from twinledger.client.profile import Profile
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.receipts import Cursor, Receipt, TransactionStatus, Wait
 from twinledger.client.session import TIMEOUT_SECONDS
@@ -30,6 +28,8 @@ from twinledger.client.transactions import SignedTransaction
 from twinledger.client.twin_records import TwinUpdate
 from twinledger.client.window import Outcome
 from twinledger.consortium.proposals import Proposal
+from twinledger.credentials.identity import Identity
+from twinledger.credentials.profile import Profile
 from twinledger.ledger.governance_operations import KeyEndorsement
 
 

@@ -5,9 +5,9 @@ from datetime import datetime
 
 from twinledger.client.access import Access
 from twinledger.client.access_records import Explanation, TwinPolicy
-from twinledger.client.identity import Identity
 from twinledger.client.loop_thread import LoopThread
 from twinledger.client.receipts import Receipt
+from twinledger.credentials.identity import Identity
 from twinledger.ledger.access import Effect, Permission
 
 

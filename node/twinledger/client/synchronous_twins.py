@@ -5,12 +5,12 @@ from datetime import datetime
 
 from twinledger.client.consortium_records import IdentityRecord
 from twinledger.client.identities import Identities
-from twinledger.client.identity import Identity
 from twinledger.client.loop_thread import LoopThread
 from twinledger.client.receipts import Receipt
 from twinledger.client.twin_records import Trace, Twin, TwinUpdate
 from twinledger.client.twins import Direction, Twins
 from twinledger.client.values import Value
+from twinledger.credentials.identity import Identity
 from twinledger.ledger.operations import Role
 
 

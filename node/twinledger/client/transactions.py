@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.client.failures import NoEffect, NotTaken, OutcomeUnknown, Unconfirmed, from_answer
-from twinledger.client.identity import Identity
 from twinledger.client.operations import Operation
+from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SUITE_ED25519

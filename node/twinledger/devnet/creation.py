@@ -10,11 +10,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from twinledger.client.identity import Identity
-from twinledger.client.profile import Profile
 from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member
+from twinledger.credentials.identity import Identity
+from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
+from twinledger.credentials.profile import Profile
 from twinledger.devnet.layout import (
     DEFAULT_IDENTITY,
     FILE_NAME,
@@ -29,7 +30,6 @@ from twinledger.devnet.layout import (
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer
-from twinledger.node.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.storage import DataFolder
 
 HOST: Final = "127.0.0.1"

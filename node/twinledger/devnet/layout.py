@@ -16,9 +16,9 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from twinledger.client.identity import Identity
-from twinledger.client.key_files import AskPassphrase, passphrase_of_environment
-from twinledger.client.profile import Profile
+from twinledger.credentials.identity import Identity
+from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
+from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
 
 FORMAT: Final = 1

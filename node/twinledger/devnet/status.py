@@ -11,8 +11,8 @@ import grpc.aio
 from twinledger.client.chain_records import NodeRole, NodeStatus
 from twinledger.client.failures import from_rpc
 from twinledger.client.nodes import Endpoint, Node, endpoints_of
-from twinledger.client.profile import Profile
 from twinledger.client.read_tokens import ReadTokens
+from twinledger.credentials.profile import Profile
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import Code, LedgerError

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from grpc._cython import cygrpc  # type: ignore[attr-defined]  # published without types
 
-from twinledger.client.certificates import to_der
+from twinledger.credentials.certificates import to_der
 
 _SOCKETS_MAX: Final = 1 << 20
 """In one answer. gRPC numbers them as it goes, so a second one could leave some out."""

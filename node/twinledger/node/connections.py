@@ -36,7 +36,7 @@ from pathlib import Path
 from typing import Final, Self, TypeAlias
 from urllib.parse import unquote
 
-from twinledger.client.certificates import fingerprint
+from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.barring import Address, Barring, keep_out
 from twinledger.node.channelz import certificates_of

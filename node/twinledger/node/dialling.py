@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 
 import grpc
 
-from twinledger.client.channels import Credential, open_channel
-from twinledger.client.diagnosis import diagnose
+from twinledger.credentials.channels import Credential, open_channel
+from twinledger.credentials.diagnosis import diagnose
 from twinledger.ledger.errors import Code, LedgerError
 
 

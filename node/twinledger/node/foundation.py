@@ -5,14 +5,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self, TypeAlias
 
-from twinledger.client.key_files import AskPassphrase, passphrase_of_environment
-from twinledger.client.profile import Profile
 from twinledger.consensus import NodeId, Term
 from twinledger.consortium.genesis import Genesis, chain_id
 from twinledger.consortium.join_file import JoinFile
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.nodes import Node as NodeRecord
 from twinledger.consortium.recovery.file import RecoveryFile
+from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
+from twinledger.credentials.node_keys import AskOnce, HeldTransports, NodeKeys
+from twinledger.credentials.profile import Profile
 from twinledger.execution.execute import genesis_block, limits_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
@@ -20,7 +21,6 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
 from twinledger.node import shutting_out
 from twinledger.node.configuration import Configuration
-from twinledger.node.node_keys import AskOnce, HeldTransports, NodeKeys
 from twinledger.node.node_records import NodeRecords
 from twinledger.node.transport import PROTOCOL_VERSION
 from twinledger.proofs.bundle import Bundle

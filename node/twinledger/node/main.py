@@ -14,9 +14,9 @@ from collections.abc import Awaitable, Callable, Collection
 from pathlib import Path
 from typing import Final
 
-from twinledger.client.key_files import AskPassphrase, passphrase_of_environment
-from twinledger.client.profile import Profile
 from twinledger.consortium.protocol import KNOWN_VERSIONS
+from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
+from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load

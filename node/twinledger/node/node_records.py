@@ -13,14 +13,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
 
-from twinledger.client.certificates import fingerprint, to_pem
-from twinledger.client.channels import Credential
-from twinledger.client.profile import Profile
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials.certificates import fingerprint, to_pem
+from twinledger.credentials.channels import Credential
+from twinledger.credentials.profile import Profile
+from twinledger.credentials.transport_certificates import check as check_certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.node.certificates import check as check_certificate
 
 logger = logging.getLogger(__name__)
 

@@ -9,11 +9,11 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from twinledger.client.channels import Credential
 from twinledger.consensus import NodeId
+from twinledger.credentials.channels import Credential
+from twinledger.credentials.transport_certificates import private_key, public_key
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import owner_of
-from twinledger.node.certificates import private_key, public_key
 from twinledger.node.node_records import NodeRecords
 
 SIGNATURE_BYTES_MAX: Final = 72

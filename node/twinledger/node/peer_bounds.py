@@ -13,10 +13,10 @@ from typing import Any, Final, NamedTuple, TypeVar
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import DecodeError, Message
 
-from twinledger.client.channels import ANSWER_BYTES_MAX
 from twinledger.consensus.configuration import MAX_REMOVED
 from twinledger.consensus.types import HASH_BYTES, MAX_NUMBER
 from twinledger.consortium.recovery import file as recovery
+from twinledger.credentials.channels import ANSWER_BYTES_MAX
 from twinledger.ledger import note
 from twinledger.ledger.block import TRANSACTIONS_MAX
 from twinledger.ledger.checkpoint import MAX_SIZE, ROOT_SIZE

@@ -26,8 +26,8 @@ from typing import Any, Final, NamedTuple, Protocol, Self
 
 import grpc
 
-from twinledger.client.certificates import to_pem
-from twinledger.client.channels import ANSWER_BYTES_MAX, Credential
+from twinledger.credentials.certificates import to_pem
+from twinledger.credentials.channels import ANSWER_BYTES_MAX, Credential
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.connections import Port, listening_sockets
 from twinledger.node.services.intake import MAX_OPEN_CALLS

@@ -9,18 +9,18 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
-from twinledger.client.key_files import AskPassphrase, passphrase_of_environment
-from twinledger.client.profile import Profile
 from twinledger.consensus import Index
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.protocol import KNOWN_VERSIONS
+from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
+from twinledger.credentials.node_keys import KeysLeft
+from twinledger.credentials.profile import Profile
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.assembly import Parts, assemble, diallings
 from twinledger.node.clock_watch import ClockWatch
 from twinledger.node.configuration import Configuration
 from twinledger.node.foundation import Foundation
-from twinledger.node.node_keys import KeysLeft
 from twinledger.node.serving import Ports
 from twinledger.node.tiles.answers import Tiles
 from twinledger.node.validity import ValidityWatch

@@ -18,9 +18,9 @@ from typing import Final, TypeVar
 import google.protobuf.message
 import grpc
 
-from twinledger.client.channels import is_connected
 from twinledger.client.failures import end_if_cancelled, from_rpc
 from twinledger.consensus import Message, NodeId
+from twinledger.credentials.channels import is_connected
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node import consensus_wire
 from twinledger.node.clock import SIGNAL_S, Clock

@@ -18,6 +18,7 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member
 from twinledger.consortium.witnesses import Certificate
+from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import Limits
@@ -25,7 +26,6 @@ from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import Signer
 from twinledger.node.configuration import load
-from twinledger.node.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.node.running import Node
 from twinledger.storage import DataFolder
 

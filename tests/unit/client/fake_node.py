@@ -17,10 +17,10 @@ from google.protobuf import duration_pb2
 from google.protobuf.any_pb2 import Any as AnyMessage
 from google.rpc import error_details_pb2, status_pb2
 
-from twinledger.client.certificates import to_pem
-from twinledger.client.channels import Credential
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import Consortium, Member, Node
+from twinledger.credentials.certificates import to_pem
+from twinledger.credentials.channels import Credential
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader

@@ -8,7 +8,7 @@ from typing import Any
 
 from tests.unit.client.fake_node import FakeLedger, FakeNode, Refusal, abort
 from tests.unit.proofs.world import World
-from twinledger.client.channels import Credential
+from twinledger.credentials.channels import Credential
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.builder import Builder

@@ -9,7 +9,7 @@ from scripts.benchmark.links import Link
 from tests.transport_keys import credential
 from tests.unit.client.fake_node import FakeLedger, FakeNode
 from tests.unit.client.looped import looped
-from twinledger.client.channels import open_channel
+from twinledger.credentials.channels import open_channel
 
 ROUND_TRIP_S = 0.6
 

@@ -10,7 +10,7 @@ from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import CHAIN_ID, FakeNode, Loss, Refusal
 from tests.unit.client.looped import looped
 from twinledger.client import Code, Identity, LedgerError, connect
-from twinledger.client.diagnosis import Seen, look
+from twinledger.credentials.diagnosis import Seen, look
 
 
 @looped

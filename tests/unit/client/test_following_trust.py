@@ -16,8 +16,8 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.proofs.world import World
 from twinledger.client import Code, Profile, TrustedNode, connect
 from twinledger.client import light as light_module
-from twinledger.client.channels import Credential
 from twinledger.consortium.nodes import NodeCertificate
+from twinledger.credentials.channels import Credential
 from twinledger.ledger.names import MemberName
 from twinledger.proofs.bundle import Bundle
 from twinledger.v1 import ledger_service_pb2 as pb

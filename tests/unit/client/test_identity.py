@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from twinledger.client import Code, Identity, LedgerError
-from twinledger.client.key_files import passphrase_of_environment
+from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.ledger.key_file import SealCost, StoredKey
 
 

@@ -19,9 +19,9 @@ from twinledger.client import Code, Profile, TrustedNode, connect, session
 from twinledger.client import head_file as head_file_module
 from twinledger.client import light as light_module
 from twinledger.client import operations as op
-from twinledger.client.atomic_file import replace_file
 from twinledger.client.head_file import HeadFile
 from twinledger.client.proofs import TrustedHead
+from twinledger.credentials.atomic_file import replace_file
 from twinledger.ledger.checkpoint import head_of
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import TwinId
@@ -321,7 +321,7 @@ def test_a_write_that_is_cut_short_leaves_the_old_file_whole(tmp_path, monkeypat
     file.keep(*proof(4))
     before = file.path.read_bytes()
     with monkeypatch.context() as broken:
-        broken.setattr("twinledger.client.atomic_file.os.fsync", _disk_full)
+        broken.setattr("twinledger.credentials.atomic_file.os.fsync", _disk_full)
         with refused(Code.CONFIG_INVALID, "No space left"):
             file.keep(*proof(9))
     assert file.path.read_bytes() == before

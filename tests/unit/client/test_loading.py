@@ -49,7 +49,7 @@ def test_a_name_that_is_not_there_is_an_attribute_error():
 
 def test_an_identity_is_had_without_grpc():
     loaded = loaded_by("from twinledger.client import Identity")
-    assert "twinledger.client.identity" in loaded
+    assert "twinledger.credentials.identity" in loaded
     assert "grpc" not in loaded
 
 

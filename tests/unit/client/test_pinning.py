@@ -9,7 +9,7 @@ from tests.transport_keys import credential
 from tests.unit.client.fake_node import CHAIN_ID, FakeLedger, FakeNode
 from tests.unit.client.looped import looped
 from twinledger.client import Code, LedgerError, Profile, TrustedNode, connect
-from twinledger.client.channels import Credential
+from twinledger.credentials.channels import Credential
 
 Serve = Callable[..., FakeNode]
 TIMEOUT = 20.0

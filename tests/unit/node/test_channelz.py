@@ -6,8 +6,8 @@ from pathlib import Path
 
 from tests.transport_keys import credential
 from tests.unit.client.looped import looped, until
-from twinledger.client.certificates import to_pem
-from twinledger.client.channels import Credential
+from twinledger.credentials.certificates import to_pem
+from twinledger.credentials.channels import Credential
 from twinledger.devnet.creation import HOST, free_ports
 from twinledger.node.channelz import certificates_of
 from twinledger.node.ports import Tls, listen, new_server

@@ -7,11 +7,11 @@ import pytest
 
 from tests.strange_certificates import STRANGE
 from tests.transport_keys import credential
-from twinledger.client.certificates import to_der, to_pem
-from twinledger.client.channels import Credential
-from twinledger.client.profile import Profile, TrustedNode
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials.certificates import to_der, to_pem
+from twinledger.credentials.channels import Credential
+from twinledger.credentials.profile import Profile, TrustedNode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.node_records import NodeRecords

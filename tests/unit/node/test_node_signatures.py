@@ -3,9 +3,9 @@
 import pytest
 
 from tests.transport_keys import credential
-from twinledger.client.channels import Credential
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials.channels import Credential
 from twinledger.ledger.names import MemberName
 from twinledger.node.node_records import NodeRecords
 from twinledger.node.node_signatures import SIGNATURE_BYTES_MAX, NodeSignatures, sign_with

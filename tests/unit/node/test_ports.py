@@ -18,8 +18,8 @@ import pytest
 
 from tests.memory import peak_memory
 from tests.transport_keys import credential
-from twinledger.client.certificates import to_pem
-from twinledger.client.channels import Credential, open_channel
+from twinledger.credentials.certificates import to_pem
+from twinledger.credentials.channels import Credential, open_channel
 from twinledger.devnet.creation import HOST, free_ports
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node import ports
@@ -33,7 +33,7 @@ SERVER = """
 import asyncio, itertools
 from functools import partial
 from tests.transport_keys import credential
-from twinledger.client.certificates import to_pem
+from twinledger.credentials.certificates import to_pem
 from twinledger.node import ports
 from twinledger.node.connections import Port
 from twinledger.node.ports import ServedPort, Tls, new_server

@@ -8,8 +8,7 @@ import pytest
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.node_keys import (
+from twinledger.credentials.node_keys import (
     LOG,
     WITNESS,
     KeysLeft,
@@ -18,6 +17,7 @@ from twinledger.node.node_keys import (
     forget_signing_keys,
     public_keys,
 )
+from twinledger.ledger.errors import Code, LedgerError
 
 NAME = "utility/utility-1"
 

@@ -23,7 +23,6 @@ from typing import Final, ParamSpec, TypeVar
 
 import google.protobuf.message
 
-from twinledger.client.certificates import fingerprint
 from twinledger.consensus import (
     Append,
     AppendAccepted,
@@ -36,6 +35,7 @@ from twinledger.consensus import (
     ReadRequest,
     ReadResponse,
 )
+from twinledger.credentials.certificates import fingerprint
 from twinledger.execution.execute import block_transactions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits

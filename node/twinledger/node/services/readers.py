@@ -18,7 +18,7 @@ from weakref import WeakValueDictionary
 
 from google.protobuf.message import Message
 
-from twinledger.client.channels import ANSWER_BYTES_MAX
+from twinledger.credentials.channels import ANSWER_BYTES_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.services.intake import Sender
 

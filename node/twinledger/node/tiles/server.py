@@ -10,8 +10,8 @@ from typing import Any, Final
 from hypercorn.asyncio import serve
 from hypercorn.config import Config, Sockets
 
-from twinledger.client.certificates import to_pem
-from twinledger.client.channels import Credential
+from twinledger.credentials.certificates import to_pem
+from twinledger.credentials.channels import Credential
 from twinledger.node.services.door import Door
 from twinledger.node.tiles.answers import Tiles
 from twinledger.node.tiles.application import application

@@ -12,9 +12,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from twinledger.client.certificates import fingerprint
-from twinledger.client.channels import Credential
-from twinledger.client.key_files import (
+from twinledger.consensus import NodeId
+from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials.certificates import fingerprint
+from twinledger.credentials.channels import Credential
+from twinledger.credentials.key_files import (
     AskPassphrase,
     passphrase_of_environment,
     read_key,
@@ -24,13 +26,11 @@ from twinledger.client.key_files import (
     unusable,
     write_key,
 )
-from twinledger.consensus import NodeId
-from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials.transport_certificates import check as check_certificate
+from twinledger.credentials.transport_certificates import check_pair, generate_key, self_signed
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose, StoredKey
 from twinledger.ledger.keys import MessageSigner, SigningKey
-from twinledger.node.certificates import check as check_certificate
-from twinledger.node.certificates import check_pair, generate_key, self_signed
 
 WITNESS: Final = "witness.key"
 LOG: Final = "log.key"

@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.client.certificates import host_names, to_pem
-from twinledger.client.channels import Credential
+from twinledger.credentials.certificates import host_names, to_pem
+from twinledger.credentials.channels import Credential
 from twinledger.ledger.errors import Code, LedgerError
 
 _CONNECT_SECONDS: Final = 2.0

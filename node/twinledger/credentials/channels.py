@@ -6,7 +6,7 @@ from urllib.parse import quote
 import grpc
 import grpc.aio
 
-from twinledger.client.certificates import host_names, to_pem
+from twinledger.credentials.certificates import host_names, to_pem
 
 ANSWER_BYTES_MAX = 64 * 1024 * 1024
 """A block with its receipts, a proof, or a long trace; gRPC's own 4 MiB would refuse them. What a

@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import NameOID
 
-from twinledger.client.certificates import host_names, reading_certificate
+from twinledger.credentials.certificates import host_names, reading_certificate
 from twinledger.ledger.errors import Code, LedgerError
 
 _NOT_BEFORE: Final = datetime(2020, 1, 1, tzinfo=UTC)

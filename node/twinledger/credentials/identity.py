@@ -1,9 +1,9 @@
-"""An identity and its private key; `client.key_files` keeps them in files."""
+"""An identity and its private key; `credentials.key_files` keeps them in files."""
 
 from dataclasses import dataclass
 from pathlib import Path
 
-from twinledger.client.key_files import (
+from twinledger.credentials.key_files import (
     AskPassphrase,
     passphrase_of_environment,
     read_signing_key,

@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from twinledger.client.atomic_file import replace_file
 from twinledger.consortium.genesis import Genesis
+from twinledger.credentials.atomic_file import replace_file
 from twinledger.ledger.errors import Code, LedgerError
 
 _TOP: Final = frozenset({"chain_id", "first_node", "height", "insecure", "key", "nodes"})
