@@ -6,8 +6,6 @@ import time
 from dataclasses import dataclass, replace
 
 from tests.integration.single_node import free_address
-from twinledger.cli.join_making import JOIN_FILE, NewMember, make_join
-from twinledger.cli.node_folder import make_node_folder
 from twinledger.client import Identity, Ledger, Operation, connect
 from twinledger.client.governance_operations import propose, replace_node, vote
 from twinledger.consortium.join_file import JoinFile
@@ -17,6 +15,8 @@ from twinledger.devnet.process import PROGRAM
 from twinledger.ledger.governance_operations import AdmitMember, Change, RemoveMember
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import EventKind
+from twinledger.maintenance.joining import JOIN_FILE, NewMember, make_join
+from twinledger.maintenance.node_folder import make_node_folder
 
 WITHIN_S = 180
 SLOW_TICKS = {"consensus": {"tick_ms": 60}}

@@ -16,7 +16,7 @@ from twinledger.cli.verbs import root
 from twinledger.client import Identity, Profile
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId
-from twinledger.node.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage import DataFolder
 from twinledger.storage.backup import restore_backup
 

@@ -13,9 +13,7 @@ from tests.integration.accounts import WITHIN_S, same_head
 from tests.integration.commands import answer
 from tests.strange_certificates import of_version_1, of_version_5
 from tests.transport_keys import credential
-from twinledger.cli import key_rotation
 from twinledger.cli.connection import Connection, find_target
-from twinledger.cli.signing_key_rotation import rotate_signing
 from twinledger.client import Code, Identity, Ledger, LedgerError, Role, connect
 from twinledger.client import operations as op
 from twinledger.client.governance_operations import update_node
@@ -23,6 +21,8 @@ from twinledger.credentials.node_keys import LOG, WITNESS
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry, key_path
+from twinledger.maintenance import certificate_rotation as key_rotation
+from twinledger.maintenance.signing_key_rotation import rotate_signing
 from twinledger.node.configuration import Configuration, load
 
 

@@ -36,7 +36,6 @@ from click.testing import CliRunner
 from tests.walks.virtual_network import DELAY_S, Network, virtual_network
 from tests.walks.virtual_time import ON, REAL_MONOTONIC, Machine, VirtualLoop, virtual_time
 from tests.walks.walk import Kind, Step
-from twinledger.cli import key_rotation, signing_key_rotation
 from twinledger.cli.verbs import root
 from twinledger.client import Identity, Ledger, Profile, connect, proofs
 from twinledger.client import operations as op
@@ -51,6 +50,8 @@ from twinledger.consortium.rules import default_quorum
 from twinledger.devnet import creation
 from twinledger.ledger.access import Permission
 from twinledger.ledger.errors import LedgerError
+from twinledger.maintenance import certificate_rotation as key_rotation
+from twinledger.maintenance import signing_key_rotation
 from twinledger.node import preparation
 from twinledger.node.clock import WRONG_US
 from twinledger.node.clock_watch import clock_warnings

@@ -13,7 +13,6 @@ from click.testing import CliRunner
 from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
 from tests.walks.virtual_time import ON, Machine
 from tests.walks.walk import Kind, Step
-from twinledger.cli import key_rotation
 from twinledger.cli.verbs import root
 from twinledger.client import OutcomeUnknown, identities, twins
 from twinledger.client import operations as op
@@ -21,6 +20,7 @@ from twinledger.consensus import election
 from twinledger.credentials.node_keys import public_transports
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import LedgerError
+from twinledger.maintenance import certificate_rotation as key_rotation
 from twinledger.node.node_signatures import NodeSignatures, sign_with
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.outcomes import Known, Outcomes

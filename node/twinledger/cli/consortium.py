@@ -82,7 +82,7 @@ def init(folder: Path, identity: Path | None, sealed: bool, as_json: bool, **abo
     it: founders add it to the genesis file (`genesis add`), a member of a running consortium
     proposes it (`consortium propose admit`). Later the folder becomes the node's (`node init`).
     """
-    part = load_part("twinledger.cli.join_making", "node")
+    part = load_part("twinledger.maintenance.joining", "node")
     new = part.NewMember(**about)
     admin = Identity.load(identity, ask_passphrase) if identity else None
     made = part.make_join(folder, new, new_passphrase(folder, sealed), admin)

@@ -38,7 +38,7 @@ def audit(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
     it must be, 65 when anything is not: then the first wrong height is named, and each wrong record
     with its key and bytes.
     """
-    part = load_part("twinledger.node.auditing.audit", "node")
+    part = load_part("twinledger.maintenance.auditing.audit", "node")
     with failures_told(), _progress() as progress:
         report = part.audit_folder(data_dir, scratch=scratch, progress=progress)
     if as_json:
@@ -60,7 +60,7 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
     changed. It audits once for each kind that does not stop the start, so try it on a short chain.
     Exits 65 when something is not found on which anything rests.
     """
-    part = load_part("twinledger.node.auditing.drill", "node")
+    part = load_part("twinledger.maintenance.auditing.drill", "node")
     with failures_told(), _waiting("damaging copies"):
         exercises = list(part.drill_folder(data_dir, scratch=scratch))
     if as_json:

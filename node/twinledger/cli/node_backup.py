@@ -48,7 +48,7 @@ def backup(
         if name is None:
             height = load_part("twinledger.storage.backup", "node").write_backup(paths[0], out)
         else:
-            part = load_part("twinledger.cli.node_backup_running", "node")
+            part = load_part("twinledger.maintenance.live_backup", "node")
             height = part.back_up_running(name, devnet, profile, key, out)
     if as_json:
         print_json({"backup": str(out), "height": height})

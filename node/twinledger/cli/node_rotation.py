@@ -58,7 +58,7 @@ def rotate_key(
         raise click.UsageError("--renew changes no key, so there is none to drop")
     if (witness or log) and (drop_old or renew):
         raise click.UsageError("--witness and --log are not about certificates")
-    part = load_part("twinledger.cli.key_rotation", "node")
+    part = load_part("twinledger.maintenance.certificate_rotation", "node")
     settings = load_part("twinledger.node.configuration", "node").load(config)
     signing = connection.signing_for(part.owner(settings))
     if witness or log:
@@ -88,7 +88,7 @@ def rotate_key(
 def _rotate_signing(
     settings: Any, connection: Connection, as_json: bool, *, witness: bool, log: bool
 ) -> None:
-    part = load_part("twinledger.cli.signing_key_rotation", "node")
+    part = load_part("twinledger.maintenance.signing_key_rotation", "node")
     names = [part.WITNESS] * witness + [part.LOG] * log
     done = part.rotate_signing(settings, connection, names)
     if as_json:

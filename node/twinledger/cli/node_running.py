@@ -36,7 +36,7 @@ def init(
     The folder is the one that `consortium join init` made: it holds the node's keys in keys/, and
     they must be those that the genesis file names.
     """
-    part = load_part("twinledger.cli.node_folder", "node")
+    part = load_part("twinledger.maintenance.node_folder", "node")
     config = part.make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
     if as_json:
         print_json({"config": str(config), "node_id": node_id})

@@ -66,7 +66,7 @@ def status(
     if (config is None) == (name is None):
         raise click.UsageError("name the node by --config or by --node")
     if config is not None:
-        ways = load_part("twinledger.cli.node_folder", "node").own_endpoints(config)
+        ways = load_part("twinledger.maintenance.node_folder", "node").own_endpoints(config)
     else:
         ways = ways_to(name or "", endpoints_of(find_target(devnet, None, profile).trusted))
     try:

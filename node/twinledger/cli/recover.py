@@ -66,7 +66,7 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
 @json_option
 def statement(config: Path, out: Path, identity: Path | None, as_json: bool) -> None:
     """Writes what a survivor says of itself: its log's end, and the newest heads it has."""
-    part = load_part("twinledger.cli.recover_making", "node")
+    part = load_part("twinledger.maintenance.recovery_files", "node")
     admin = Identity.load(identity, ask_passphrase) if identity else None
     with failures_told():
         made = part.make_statement(config, admin, ask_passphrase)
@@ -98,7 +98,7 @@ def draft_file(
     Every survivor's statement goes in, and the join file of every member that brings a fresh node
     (`consortium join init`, with the admin's key that there is).
     """
-    part = load_part("twinledger.cli.recover_making", "node")
+    part = load_part("twinledger.maintenance.recovery_files", "node")
     with failures_told():
         made = part.make_draft(config, _statements(statements), _joins(joins))
     write_new_file(file, made.raw)
@@ -202,7 +202,7 @@ def apply(
     With a survivor's data folder, its log up to the fork is taken over. At least one node needs one
     that has the fork; the others come on by what that one sends them.
     """
-    part = load_part("twinledger.cli.recover_making", "node")
+    part = load_part("twinledger.maintenance.recovery_files", "node")
     found = _load(file)
     with failures_told():
         made = part.make_folder(found, folder, genesis, data, (listen_client, listen_peer))
@@ -258,7 +258,7 @@ def compare(file: Path, other: Path, as_json: bool) -> None:
 
 def _check_unused(found: RecoveryFile, data: Path | None) -> None:
     if data is not None:
-        part = load_part("twinledger.cli.recover_making", "node")
+        part = load_part("twinledger.maintenance.recovery_files", "node")
         with failures_told():
             part.check_unused(found, data)
 

@@ -12,8 +12,8 @@ from tests.unit.cli.conftest import Run, run  # noqa: F401 - a fixture
 from tests.unit.storage.power import flip_bit, newest
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.node.auditing.audit import audit_folder
-from twinledger.node.auditing.findings import Finding, Report
+from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.findings import Finding, Report
 from twinledger.storage import DataFolder
 from twinledger.storage.chain_records import (
     APPLIED_KEY,

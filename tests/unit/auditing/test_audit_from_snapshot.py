@@ -10,7 +10,7 @@ from scripts.benchmark.chain import BLOCK_US, NODE, Chain
 from tests.unit.auditing.test_audit import edit, flipped, found
 from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.consensus import Index
-from twinledger.node.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage import DataFolder
 from twinledger.storage.chain_records import (
     RECEIPTS_FROM_KEY,

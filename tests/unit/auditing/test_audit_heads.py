@@ -16,9 +16,9 @@ from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.evidence import Claim, Evidence, SignedHead
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import MemberName
-from twinledger.node.auditing.audit import audit_folder
-from twinledger.node.auditing.damage import damages
-from twinledger.node.auditing.drill import exercise
+from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.damage import damages
+from twinledger.maintenance.auditing.drill import exercise
 from twinledger.storage import ChainProofs
 from twinledger.storage.folder_copy import copy_folder
 from twinledger.storage.head_mark import HeadMark, SignedMark

@@ -18,8 +18,8 @@ from twinledger.consortium.witnesses import certify, witness_set
 from twinledger.ledger.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
-from twinledger.node.auditing.audit import audit_folder
-from twinledger.node.recovering import begin_folder, survivor
+from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.maintenance.recovery import begin_folder, survivor
 from twinledger.storage import ChainProofs
 from twinledger.storage.chain_records import header_key, receipts_key
 from twinledger.storage.head_mark import HeadMark, SignedMark

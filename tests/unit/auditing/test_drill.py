@@ -10,8 +10,8 @@ from click.testing import CliRunner
 
 from scripts.benchmark.chain import Chain
 from twinledger.cli.verbs import root
-from twinledger.node.auditing.damage import ADVICE, damages
-from twinledger.node.auditing.drill import exercise
+from twinledger.maintenance.auditing.damage import ADVICE, damages
+from twinledger.maintenance.auditing.drill import exercise
 from twinledger.storage.folder_copy import copy_folder
 
 

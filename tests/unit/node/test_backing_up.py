@@ -10,10 +10,10 @@ from scripts.benchmark.chain import Chain
 from tests.unit.auditing.test_audit_from_snapshot import pruned
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_set_certificates import certificate, of_changes, rotate
-from twinledger.cli.node_backup_running import Taking
 from twinledger.consensus import Index, NodeId
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.maintenance.live_backup import Taking
 from twinledger.node.backing_up import MAX_BACKUPS, BackingUp
 from twinledger.storage.backup import restore_backup, write_backup
 from twinledger.storage.backup_folder import BackupFolder

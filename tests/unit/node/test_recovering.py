@@ -12,7 +12,6 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_install import installed
 from tests.unit.storage.test_start import change_entry
-from twinledger.cli.recover_making import check_unused, make_draft
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId, Verdict
 from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.join_file import JoinFile, build_join
@@ -30,8 +29,9 @@ from twinledger.ledger.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code
 from twinledger.ledger.keys import SigningKey
+from twinledger.maintenance.recovery import Survivor, begin_folder, survivor
+from twinledger.maintenance.recovery_files import check_unused, make_draft
 from twinledger.node.governor import Judge
-from twinledger.node.recovering import Survivor, begin_folder, survivor
 from twinledger.node.snapshot_certifying import CertifiedHeads
 from twinledger.storage import ChainProofs, DataFolder
 from twinledger.storage.folder_record import decode_boot

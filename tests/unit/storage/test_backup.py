@@ -20,7 +20,7 @@ from twinledger.consensus import (
     make_entry,
 )
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage import DataFolder
 from twinledger.storage.backup import restore_backup, write_backup
 from twinledger.storage.head_records import size_of

@@ -10,7 +10,7 @@ import pytest
 from scripts.benchmark.chain import Chain
 from twinledger.consensus import EntryKind, Index, Persist, Term, make_entry
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage.database import View
 from twinledger.storage.log_records import entry_key
 

@@ -15,7 +15,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.receipt import decode_refusals
 from twinledger.ledger.state_tree_page import Page
-from twinledger.node.auditing.findings import Finding
+from twinledger.maintenance.auditing.findings import Finding
 from twinledger.storage.chain_proofs import ChainProofs
 from twinledger.storage.chain_reader import ChainReader
 from twinledger.storage.chain_records import (

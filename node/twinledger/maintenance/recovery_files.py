@@ -6,8 +6,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from twinledger.cli.files import read_file, write_new_file
-from twinledger.cli.join_making import JOIN_FILE
-from twinledger.cli.node_folder import config_text, new_config
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis
@@ -20,8 +18,10 @@ from twinledger.credentials.key_files import AskPassphrase
 from twinledger.credentials.node_keys import check_public_keys, newest_log_key
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import MessageSigner
+from twinledger.maintenance.joining import JOIN_FILE
+from twinledger.maintenance.node_folder import config_text, new_config
+from twinledger.maintenance.recovery import begin_folder, survivor
 from twinledger.node.configuration import load
-from twinledger.node.recovering import begin_folder, survivor
 from twinledger.proofs.verify import at_fork
 
 RECOVERY_FILE = "recovery.json"

@@ -5,8 +5,8 @@ from functools import partial
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.auditing.findings import Finding
-from twinledger.node.auditing.tolerance import Tolerance
+from twinledger.maintenance.auditing.findings import Finding
+from twinledger.maintenance.auditing.tolerance import Tolerance
 from twinledger.storage.database import View
 from twinledger.storage.record_names import name_record
 

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from twinledger.cli.connection import Connection
-from twinledger.cli.key_rotation import owner, record_of, send, usual_passphrase
 from twinledger.client import Ledger, OutcomeUnknown
 from twinledger.client.governance_operations import update_node
 from twinledger.credentials.diagnosis import look
@@ -20,6 +19,7 @@ from twinledger.credentials.node_keys import (
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
+from twinledger.maintenance.certificate_rotation import owner, record_of, send, usual_passphrase
 from twinledger.node.configuration import Configuration
 from twinledger.storage.head_mark import NextSigner
 

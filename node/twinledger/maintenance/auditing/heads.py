@@ -15,7 +15,7 @@ from twinledger.ledger.cosignature import check_cosignature
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.evidence import check_evidence
 from twinledger.ledger.history_tree import root
-from twinledger.node.auditing.findings import Finding
+from twinledger.maintenance.auditing.findings import Finding
 from twinledger.storage.chain_reader import ChainReader
 from twinledger.storage.database import View
 from twinledger.storage.head_mark import HeadMark

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.node.auditing.audit import audit_folder
-from twinledger.node.auditing.damage import Damage, damages
+from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.damage import Damage, damages
 from twinledger.storage.data_folder import DataFolder
 from twinledger.storage.folder_copy import copy_folder, held, work_folder
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from twinledger.node.auditing.heads import name_head_record
+from twinledger.maintenance.auditing.heads import name_head_record
 from twinledger.storage.damage import REPLACE_NODE
 from twinledger.storage.database import Database, View
 from twinledger.storage.head_records import EVIDENCE_PREFIX, NEWEST_KEY, SEEN_PREFIX

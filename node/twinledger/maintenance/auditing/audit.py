@@ -18,11 +18,11 @@ from typing import Final, TypeVar
 from twinledger.consensus import Entry
 from twinledger.consortium.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.auditing.comparison import differences
-from twinledger.node.auditing.findings import Finding, Findings, Report
-from twinledger.node.auditing.heads import certificate_faults, head_faults, mark_faults
-from twinledger.node.auditing.replay import Replay
-from twinledger.node.auditing.tolerance import Tolerance, tree_faults
+from twinledger.maintenance.auditing.comparison import differences
+from twinledger.maintenance.auditing.findings import Finding, Findings, Report
+from twinledger.maintenance.auditing.heads import certificate_faults, head_faults, mark_faults
+from twinledger.maintenance.auditing.replay import Replay
+from twinledger.maintenance.auditing.tolerance import Tolerance, tree_faults
 from twinledger.storage.chain_records import (
     APPLIED_KEY,
     RECEIPTS_FROM_KEY,
