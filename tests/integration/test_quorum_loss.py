@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from tests.integration.single_node import free_address
-from twinledger.cli.verbs import root
+from twinledger.cli.commands import root
 from twinledger.client import Profile
 from twinledger.client.proofs import TrustedHead
 from twinledger.devnet.process import PROGRAM, NodeProcess

@@ -13,7 +13,7 @@ from tests.integration.accounts import WITHIN_S, same_head
 from tests.integration.commands import answer
 from tests.strange_certificates import of_version_1, of_version_5
 from tests.transport_keys import credential
-from twinledger.cli.connection import Connection, find_target
+from twinledger.cli.shell.connection import Connection, find_target
 from twinledger.client import Code, Identity, Ledger, LedgerError, Role, connect
 from twinledger.client import operations as op
 from twinledger.client.governance_operations import update_node

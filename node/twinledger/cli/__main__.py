@@ -2,7 +2,7 @@
 
 import os
 
-from twinledger.cli.verbs import root
+from twinledger.cli.commands import root
 
 
 def main() -> None:

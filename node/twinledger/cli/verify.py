@@ -5,9 +5,9 @@ from typing import BinaryIO
 
 import click
 
-from twinledger.cli.exampled import ExampledCommand
-from twinledger.cli.options import json_option
-from twinledger.cli.output import print_json
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.output import print_json
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.proven import Proven
 from twinledger.proofs.recovered import check_kept

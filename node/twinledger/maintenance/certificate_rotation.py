@@ -7,8 +7,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from twinledger.cli.connection import Connection
-from twinledger.cli.passphrases import ask_passphrase
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Ledger, NodeRecord, Operation, OutcomeUnknown, Profile
 from twinledger.client.governance_operations import update_node
 from twinledger.client.proven_records import consortium_of

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from twinledger.cli.files import write_new_file
+from twinledger.cli.shell.files import write_new_file
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join

@@ -7,8 +7,8 @@ from typing import Final
 
 import grpc
 
-from twinledger.cli.connection import find_target
-from twinledger.cli.node_status import caller_named
+from twinledger.cli.nodes.status import caller_named
+from twinledger.cli.shell.connection import find_target
 from twinledger.client import Identity
 from twinledger.client.failures import from_rpc
 from twinledger.client.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TypeAlias
 
-from twinledger.cli.files import read_file
+from twinledger.cli.shell.files import read_file
 from twinledger.client.nodes import Endpoint
 from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from twinledger.cli.files import read_file, write_new_file
+from twinledger.cli.shell.files import read_file, write_new_file
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis

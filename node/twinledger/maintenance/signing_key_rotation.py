@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from twinledger.cli.connection import Connection
+from twinledger.cli.shell.connection import Connection
 from twinledger.client import Ledger, OutcomeUnknown
 from twinledger.client.governance_operations import update_node
 from twinledger.credentials.diagnosis import look

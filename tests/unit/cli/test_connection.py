@@ -13,7 +13,7 @@ import pytest
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode
 from tests.unit.ledger.refusals import refused
-from twinledger.cli import connection
+from twinledger.cli.shell import connection
 from twinledger.client import Identity, Profile, TrustedNode
 from twinledger.ledger.errors import Code, LedgerError
 

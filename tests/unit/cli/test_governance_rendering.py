@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.consortium.governed import World, admit
-from twinledger.cli.governance_rendering import (
+from twinledger.cli.consortium.rendering import (
     plan_json,
     plan_warnings,
     print_plan,

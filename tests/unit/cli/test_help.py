@@ -9,8 +9,8 @@ import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.written_commands import commands_of, understand
-from twinledger.cli.exampled import ExampledCommand, ExampledGroup
-from twinledger.cli.verbs import VERBS, root
+from twinledger.cli.commands import VERBS, root
+from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 
 # Written elsewhere, or with their own tests.
 ELSEWHERE = {("demo", "water")}
@@ -75,7 +75,7 @@ def test_the_list_of_commands_says_what_each_is_for(run: Run) -> None:
 
 def test_listing_the_commands_imports_no_part_of_the_node_or_the_network() -> None:
     script = (
-        "import sys; from twinledger.cli.verbs import root;"
+        "import sys; from twinledger.cli.commands import root;"
         "root(['--help'], standalone_mode=False);"
         "heavy = {'grpc', 'rich', 'plyvel', 'networkx', 'pydantic', 'wntr', 'nacl'};"
         "sys.exit(str(heavy & sys.modules.keys()) if heavy & sys.modules.keys() else 0)"
@@ -103,7 +103,7 @@ def test_an_unknown_command_is_a_usage_error(run: Run) -> None:
 def test_a_missing_part_names_the_extra_that_brings_it(missing: str, verb: str, extra: str) -> None:
     script = (
         f"import sys; sys.modules[{missing!r}] = None;"
-        f"from twinledger.cli.verbs import root; root({verb.split()!r})"
+        f"from twinledger.cli.commands import root; root({verb.split()!r})"
     )
     done = subprocess.run(
         [sys.executable, "-c", script], capture_output=True, text=True, check=False

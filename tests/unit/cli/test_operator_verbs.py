@@ -11,7 +11,7 @@ import pytest
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.test_twin import sent
 from tests.unit.client.fake_node import FakeNode
-from twinledger.cli.connection import Connection
+from twinledger.cli.shell.connection import Connection
 from twinledger.client import Identity, OutcomeUnknown, SignedTransaction
 from twinledger.storage import DataFolder, LastExit
 from twinledger.storage.last_exit import write_last_exit

@@ -8,7 +8,7 @@ import pytest
 from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from tests.unit.ledger.refusals import refused
-from twinledger.cli import changes
+from twinledger.cli.consortium import changes
 from twinledger.client import Identity
 from twinledger.consortium.plan import plan
 from twinledger.consortium.protocol import GENESIS_PROTOCOL

@@ -7,7 +7,7 @@ import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode
-from twinledger.cli import passphrases
+from twinledger.cli.shell import passphrases
 from twinledger.client import Identity, Profile
 from twinledger.credentials.key_files import read_key, read_public
 from twinledger.credentials.node_keys import NodeKeys, transport_files

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import click
 
-from twinledger.cli.verbs import VERBS, root
+from twinledger.cli.commands import VERBS, root
 
 PROGRAM = "twinledger"
 NOT_COMMANDS = {"toml", "ini", "json", "python"}

@@ -1,0 +1,201 @@
+"""`consortium plan` and `consortium propose`: the same changes, looked at or put to the vote."""
+
+import asyncio
+import time
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from twinledger.cli.consortium.join_files import read_join_file
+from twinledger.cli.consortium.rendering import (
+    basis_json,
+    plan_json,
+    print_basis,
+    print_plan,
+    quorum_warnings,
+    receipt_text,
+)
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.cli.shell.options import FILE, json_option
+from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.rendering import receipt_json
+from twinledger.client import Ledger, NodeStatus, OperatedNode, Receipt
+from twinledger.client.governance import Governed
+from twinledger.client.governance_operations import propose as propose_operation
+from twinledger.consensus import NodeId
+from twinledger.consortium.plan import Plan
+from twinledger.consortium.rules import RULE_RANGES
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.governance_operations import (
+    AdmitMember,
+    Change,
+    ChangeProtocol,
+    ChangeRules,
+    RemoveMember,
+)
+from twinledger.ledger.limits import RANGES
+from twinledger.ledger.names import MemberName
+
+Act = Callable[[Change, bool, Connection], None]
+
+_ANSWER_SECONDS: Final = 10.0
+"""A node that is up may be away for a moment."""
+_STATUS_SECONDS: Final = 2.0
+_POLL_SECONDS: Final = 0.2
+
+
+def changes(name: str, act: Act, said: str) -> click.Group:
+    """A group with a command for each kind of change, all of which do `act`."""
+    group = ExampledGroup(
+        name, help=said, example=f"twinledger consortium {name} admit join.json --devnet D"
+    )
+    for command in (_admit, _remove, _rules, _protocol):
+        group.add_command(command(name, act))
+    return group
+
+
+def _admit(group: str, act: Act) -> click.Command:
+    def admit(join_file: Path, as_json: bool, connection: Connection) -> None:
+        """Admits the member of a join file."""
+        act(AdmitMember(read_join_file(join_file).raw), as_json, connection)
+
+    arguments = click.argument("join_file", type=FILE)
+    return _command(arguments(admit), f"twinledger consortium {group} admit join.json --devnet D")
+
+
+def _remove(group: str, act: Act) -> click.Command:
+    def remove(member: str, as_json: bool, connection: Connection) -> None:
+        """Removes a member with its node and its identities."""
+        act(RemoveMember(MemberName(member)), as_json, connection)
+
+    argument = click.argument("member")
+    return _command(argument(remove), f"twinledger consortium {group} remove maker --devnet D")
+
+
+def _rules(group: str, act: Act) -> click.Command:
+    def rules(numbers: tuple[str, ...], as_json: bool, connection: Connection) -> None:
+        """Changes rules and limits, each as NAME=N."""
+        act(_changed(numbers), as_json, connection)
+
+    argument = click.argument("numbers", nargs=-1, required=True, metavar="NAME=N...")
+    example = f"twinledger consortium {group} rules remove_member_percent=66 --devnet D"
+    return _command(argument(rules), example)
+
+
+def _protocol(group: str, act: Act) -> click.Command:
+    def protocol(version: int, height: int, as_json: bool, connection: Connection) -> None:
+        """Changes the protocol version from a height on; nodes that do not know it stop there."""
+        act(ChangeProtocol(version, height), as_json, connection)
+
+    with_height = click.argument("height", type=click.IntRange(1, 2**63 - 1))(protocol)
+    with_both = click.argument("version", type=click.IntRange(1, 2**32 - 1))(with_height)
+    return _command(with_both, f"twinledger consortium {group} protocol 2 100000 --devnet D")
+
+
+def _command(function: Callable[..., Any], example: str) -> click.Command:
+    decorated = json_option(connection_options(function))
+    return click.command(cls=ExampledCommand, example=example)(decorated)
+
+
+def _changed(numbers: tuple[str, ...]) -> ChangeRules:
+    rules: dict[str, int] = {}
+    limits: dict[str, int] = {}
+    for text in numbers:
+        name, _, number = text.partition("=")
+        into = rules if name in RULE_RANGES else limits
+        if name not in RULE_RANGES.keys() | RANGES.keys() or not number.isdecimal():
+            known = ", ".join((*RULE_RANGES, *RANGES))
+            raise LedgerError(Code.BAD_REQUEST, f"{text!r} is not NAME=N; there are {known}")
+        into[name] = int(number)
+    return ChangeRules(tuple(sorted(rules.items())), tuple(sorted(limits.items())))
+
+
+def show_plan(change: Change, as_json: bool, connection: Connection) -> None:
+    """Plans a change and tells what it would do."""
+
+    async def work(ledger: Ledger) -> tuple[Governed, Collection[NodeId]]:
+        return await ledger.governed(), await answering_nodes(ledger)
+
+    now, answering = connection.run(work)
+    planned = now.plan(change)
+    if as_json:
+        print_json({**plan_json(planned, answering), "basis": basis_json(now)})
+    else:
+        print_basis(now)
+        print_plan(planned, answering)
+
+
+async def answering_nodes(ledger: Ledger) -> frozenset[NodeId]:
+    """The nodes that are up, as one of them sees it."""
+    return _answering(await ledger.status())
+
+
+def _answering(status: NodeStatus) -> frozenset[NodeId]:
+    connected = [peer.node_id for peer in status.peers if peer.connected]
+    return frozenset(map(NodeId, (status.node_id, *connected)))
+
+
+async def check_removal(ledger: Ledger, planned: Plan) -> None:
+    """Refuses a removal that too few nodes could certify now.
+
+    Any other change is certified once lost nodes are replaced. But nobody can replace the node of a
+    member that is gone, so nothing might ever be certified again. A node that stays is asked, the
+    own member's if it answers: another could say that nobody does, or that all do.
+
+    Raises:
+        LedgerError: QUORUM_IMPOSSIBLE.
+    """
+    if not isinstance(planned.change, RemoveMember):
+        return
+    deadline = time.monotonic() + _ANSWER_SECONDS
+    node, began = await _who_stays(ledger, planned)
+    while True:
+        status = await node.status()
+        able, needed = planned.certifying(_answering(status))
+        certified = status.certified_height or 0
+        if able >= needed and certified >= began.applied_height:
+            return
+        if time.monotonic() > deadline:
+            detail = f"{needed} other nodes must certify the removal, and {able} answer now"
+            staying = [node.node_id for _, node in planned.after.nodes]
+            if silent := [each for each in staying if each not in _answering(status)]:
+                command = f"twinledger consortium replace-node {silent[0]} join.json"
+                detail += f"; first start {silent[0]}, or have its member replace it: `{command}`"
+            if able >= needed:
+                detail = f"height {certified + 1} waits to be certified, perhaps by whom it removes"
+            raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)
+        await asyncio.sleep(_POLL_SECONDS)
+
+
+async def _who_stays(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, NodeStatus]:
+    """The first node that answers of those that stay, the own member's before others; its state."""
+    own = ledger.identity.member if ledger.identity else ""
+    for _, record in sorted(planned.after.nodes, key=lambda each: each[0] != own):
+        with suppress(LedgerError):
+            node = ledger.node(record.node_id)
+            return node, await node.status(timeout_seconds=_STATUS_SECONDS)
+    raise LedgerError(Code.QUORUM_IMPOSSIBLE, "no node answers of those that would stay")
+
+
+def propose(change: Change, as_json: bool, connection: Connection) -> None:
+    """Plans a change and proposes exactly that."""
+
+    async def work(ledger: Ledger) -> Receipt:
+        now = await ledger.governed()
+        planned = now.plan(change)
+        if not as_json:
+            print_basis(now)
+        await check_removal(ledger, planned)
+        for warning in quorum_warnings(planned, await answering_nodes(ledger)):
+            click.echo(f"Warning: {warning}", err=True)
+        return await ledger.submit(propose_operation(planned.ground, planned.change))
+
+    receipt = connection.run_up_to_date(work)
+    if as_json:
+        print_json(receipt_json(receipt))
+    else:
+        click.echo(receipt_text(receipt))

@@ -1,0 +1,191 @@
+"""`consortium proposals|vote|withdraw`, and what a member changes about its own node."""
+
+from pathlib import Path
+
+import click
+
+from twinledger.cli.consortium.changes import answering_nodes, check_removal
+from twinledger.cli.consortium.join_files import read_join_file
+from twinledger.cli.consortium.rendering import (
+    basis_json,
+    change_text,
+    print_basis,
+    print_proposals,
+    proposal_json,
+    receipt_text,
+    replacement_warnings,
+)
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import FILE, json_option
+from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.rendering import receipt_json
+from twinledger.client import Ledger, Operation, Receipt
+from twinledger.client import governance_operations as operations
+from twinledger.client.governance import Governed
+from twinledger.consensus import NodeId
+from twinledger.consortium.plan import ground_of
+from twinledger.consortium.proposals import Proposal
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.governance_operations import RemoveMember
+
+
+@click.command(cls=ExampledCommand, example="twinledger consortium proposals --devnet D")
+@json_option
+@connection_options
+def proposals(as_json: bool, connection: Connection) -> None:
+    """Lists proposals, the newest first, decided ones too."""
+
+    async def work(ledger: Ledger) -> tuple[list[Proposal], Governed, int]:
+        return await ledger.proposals(), await ledger.governed(), ledger.now_us
+
+    found, now, now_us = connection.run(work)
+    if as_json:
+        listed = [proposal_json(each) for each in found]
+        print_json({"proposals": listed, "basis": basis_json(now)})
+    else:
+        print_basis(now)
+        ground = ground_of(now.consortium, now.protocol)
+        print_proposals(found, ground, now_us)
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="twinledger consortium vote 1 --approve --devnet D --as maker/admin",
+)
+@click.argument("number", type=click.IntRange(1))
+@click.option("--approve/--reject", default=None, help="The vote; one of the two is required.")
+@json_option
+@connection_options
+def vote(number: int, approve: bool | None, as_json: bool, connection: Connection) -> None:
+    """Votes on a proposal for your member.
+
+    The vote holds for the change that is shown then: if the proposal is another one, it is refused.
+    """
+    if approve is None:
+        raise click.UsageError("say --approve or --reject: a vote cannot be taken back")
+
+    async def work(ledger: Ledger) -> Receipt:
+        found, now = await ledger.proposals(), await ledger.governed()
+        proposal = next((each for each in found if each.number == number), None)
+        if proposal is None:
+            raise LedgerError(Code.PROPOSAL_NOT_FOUND, f"{number}, {now.basis}")
+        if not as_json:
+            text = change_text(proposal.change)
+            click.echo(f"Proposal {number} by {proposal.proposer}: {text}", err=True)
+            # Two join files may hold the same names and other keys.
+            click.echo(f"Its plan is {proposal.plan.hex()}.", err=True)
+            print_basis(now)
+        if approve and isinstance(proposal.change, RemoveMember):
+            await check_removal(ledger, now.plan(proposal.change))
+        return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
+
+    _tell(connection.run_up_to_date(work), as_json)
+
+
+@click.command(cls=ExampledCommand, example="twinledger consortium withdraw 1 --devnet D")
+@click.argument("number", type=click.IntRange(1))
+@json_option
+@connection_options
+def withdraw(number: int, as_json: bool, connection: Connection) -> None:
+    """Takes back a proposal of your member."""
+    _tell(_submit(connection, operations.withdraw(number)), as_json)
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="twinledger consortium update-node utility-1 --peer-address 10.0.0.9:7201 --devnet D",
+)
+@click.argument("node_id")
+@click.option("--peer-address", metavar="HOST:PORT", help="Where other nodes reach it.")
+@click.option("--client-address", metavar="HOST:PORT", help="Where clients reach it.")
+@json_option
+@connection_options
+def update_node(
+    node_id: str,
+    peer_address: str | None,
+    client_address: str | None,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Changes the addresses of your member's node on the ledger."""
+    operation = operations.update_node(
+        node_id, peer_address=peer_address, client_address=client_address
+    )
+    receipt = _submit(connection, operation)
+    if as_json:
+        print_json(receipt_json(receipt))
+    else:
+        click.echo(f"Changed the record of {node_id} in block {receipt.height}.")
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="twinledger consortium replace-node utility-1 join.json --devnet D",
+)
+@click.argument("node_id")
+@click.argument("join_file", type=FILE)
+@json_option
+@connection_options
+def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Connection) -> None:
+    """Puts the node of a join file in the place of your member's own.
+
+    The id and the keys of the old one are dead for ever. Make the join file with `consortium join
+    init --identity`, so that it names the admin that your member has.
+    """
+    file = read_join_file(join_file)
+    (joining,) = file.member.nodes
+
+    async def work(ledger: Ledger) -> Receipt:
+        now, answering = await ledger.governed(), await answering_nodes(ledger)
+        if not as_json:
+            print_basis(now)
+        for warning in replacement_warnings(
+            now.consortium, NodeId(node_id), joining.node_id, answering
+        ):
+            click.echo(f"Warning: {warning}", err=True)
+        endorsement = await ledger.endorse(
+            node_id, joining.witness_key, successor_id=joining.node_id
+        )
+        return await ledger.submit(operations.replace_node(node_id, file.raw, endorsement))
+
+    receipt = connection.run_up_to_date(work)
+    if as_json:
+        print_json(receipt_json(receipt))
+    else:
+        click.echo(f"Replaced {node_id} by {joining.node_id} in block {receipt.height}.")
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="twinledger consortium bring-node join.json --profile recovered.toml",
+)
+@click.argument("join_file", type=FILE)
+@json_option
+@connection_options
+def bring_node(join_file: Path, as_json: bool, connection: Connection) -> None:
+    """Gives your member, which has no node since a recovery, the node of a join file.
+
+    Nobody votes on it. Make the join file with `consortium join init --identity`, so that it names
+    the admin that your member has.
+    """
+    raw = read_join_file(join_file).raw
+    receipt = _submit(connection, operations.bring_node(raw))
+    if as_json:
+        print_json(receipt_json(receipt))
+    else:
+        click.echo(f"{receipt.events[0].subject} is on record in block {receipt.height}.")
+
+
+def _submit(connection: Connection, operation: Operation) -> Receipt:
+    async def work(ledger: Ledger) -> Receipt:
+        return await ledger.submit(operation)
+
+    return connection.run(work)
+
+
+def _tell(receipt: Receipt, as_json: bool) -> None:
+    if as_json:
+        print_json(receipt_json(receipt))
+    else:
+        click.echo(receipt_text(receipt))

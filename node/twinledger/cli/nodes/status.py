@@ -1,0 +1,189 @@
+"""`twinledger node status`: how one node is, or why it stopped."""
+
+import asyncio
+import json
+from collections.abc import Sequence
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+import click
+
+from twinledger.cli.nodes.metrics import metrics_text
+from twinledger.cli.shell.connection import find_target, names_a_node
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.extras import load_part
+from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
+from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
+from twinledger.cli.shell.passphrases import ask_passphrase
+from twinledger.cli.shell.rendering import node_status_json
+from twinledger.client import Identity, NodeStatus
+from twinledger.client.attempts import Attempts, Deadline
+from twinledger.client.consortium_records import read_consortium
+from twinledger.client.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
+from twinledger.client.read_tokens import ReadTokens
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1 import operator_service_pb2
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger node status --config node/node.toml --key keys/admin.key
+twinledger node status --node utility-1 --profile profile.toml --json
+twinledger node status --config node/node.toml --key keys/admin.key --metrics
+""",
+)
+@click.option("--config", type=FILE, help="The node's node.toml.")
+@click.option("--node", "name", metavar="NODE", help="The node's id, or its client address.")
+@click.option("--devnet", type=DIRECTORY, help="With --node: the devnet it belongs to.")
+@click.option("--profile", type=FILE, help="With --node: the profile that names it.")
+@click.option("--key", type=FILE, help="Call as the identity of this key file.")
+@click.option(
+    "--timeout", "seconds", type=SECONDS, default=5.0, show_default=True, help="Seconds to wait."
+)
+@click.option("--metrics", is_flag=True, help="Print it as Prometheus reads it.")
+@json_option
+@click.pass_context
+def status(
+    ctx: click.Context,
+    config: Path | None,
+    name: str | None,
+    devnet: Path | None,
+    profile: Path | None,
+    key: Path | None,
+    seconds: float,
+    metrics: bool,
+    as_json: bool,
+) -> None:
+    """Says how one node is; when it is down, why it stopped last time (with --config).
+
+    It takes the key of an admin, operator or auditor: --key, else that of the devnet or profile
+    which the options or the environment name.
+
+    Exits 1 when the node is down.
+    """
+    if (config is None) == (name is None):
+        raise click.UsageError("name the node by --config or by --node")
+    if config is not None:
+        ways = load_part("twinledger.maintenance.node_folder", "node").own_endpoints(config)
+    else:
+        ways = ways_to(name or "", endpoints_of(find_target(devnet, None, profile).trusted))
+    try:
+        found = asyncio.run(ask_status(ways, caller_named(devnet, profile, key), seconds))
+    except LedgerError as error:
+        if config is None or error.code is not Code.CONNECTION_LOST:
+            raise
+        _print_down(config, error, as_json)
+        ctx.exit(1)
+    if metrics:
+        click.echo(metrics_text(found), nl=False)
+    elif as_json:
+        print_json({"running": True, **node_status_json(found)})
+    else:
+        _print_status(found)
+
+
+def caller_named(devnet: Path | None, profile: Path | None, key: Path | None) -> Identity | None:
+    """The key that was named, else the target's; a node tells strangers nothing."""
+    if key is not None:
+        return Identity.load(key, ask_passphrase)
+    if devnet is None and profile is None and not names_a_node():
+        return None
+    return find_target(devnet, None, profile).identity
+
+
+async def ask_status(
+    ways: Sequence[Endpoint], identity: Identity | None, seconds: float
+) -> NodeStatus:
+    """Ask one node, of which these are the endpoints, how it is.
+
+    Raises:
+        LedgerError: what it answers; CONNECTION_LOST when it does not.
+    """
+    tokens = ReadTokens(identity)
+    nodes = Nodes(ways, tokens)
+
+    async def attempt(asked: Node, seconds: float) -> NodeStatus:
+        if not tokens.chain_id:
+            tokens.learn_chain((await read_consortium(asked, seconds)).chain_id)
+        request = operator_service_pb2.GetStatusRequest()
+        return NodeStatus.from_message(await asked.operator.GetStatus(request, timeout=seconds))
+
+    try:
+        return await Attempts(nodes, Deadline(seconds)).run(attempt)
+    finally:
+        await nodes.close()
+
+
+def _last_exit(config: Path) -> dict[str, Any] | None:
+    settings = load_part("twinledger.node.configuration", "node").load(config)
+    storage = load_part("twinledger.storage", "node")
+    last = storage.DataFolder.last_exit(settings.node.data_dir)
+    return asdict(last) if last else None
+
+
+def _print_down(config: Path, error: LedgerError, as_json: bool) -> None:
+    last = _last_exit(config)
+    if as_json:
+        print_json({"running": False, "last_exit": last})
+        click.echo(json.dumps({"code": error.code, "message": error.message}), err=True)
+        return
+    click.echo("The node is down.")
+    if last is None:
+        click.echo("It left no record of why: it never ran, or its end was sudden.")
+        return
+    click.echo(f"It stopped at {time_text(last['time_us'])}: {last['sentence']} [{last['code']}]")
+    if last["next_step"]:
+        click.echo(f"  Next: {last['next_step']}")
+
+
+def _print_status(found: NodeStatus) -> None:
+    print_fields(
+        [
+            ("node", found.node_id),
+            ("member", found.member),
+            ("chain id", found.chain_id.hex()),
+            ("role", found.role),
+            ("term", found.term),
+            ("leader", found.leader_id),
+            ("shut out", ", ".join(found.shut_out) or "nobody"),
+            ("height", found.height),
+            ("committed", found.committed_height),
+            ("applied", found.applied_height),
+            ("certified", found.certified_height),
+            ("signed", found.signed_height),
+            ("head", found.head.hex()),
+            ("block time", time_text(found.block_time_us)),
+            ("pool", f"{found.pool_transactions} of {found.pool_capacity} transactions"),
+            ("clock", _clock_text(found.clock_ahead_us)),
+            ("disk free", f"{found.disk_free_bytes >> 20} MiB"),
+            ("uptime", f"{found.uptime_us / 1e6:.0f} s"),
+            ("version", found.version),
+        ]
+    )
+    click.echo()
+    print_table(
+        ("PEER", "ADDRESS", "CONNECTED", "MATCH", "CLOCK", "ROUND TRIP"),
+        [
+            (
+                peer.node_id,
+                peer.address,
+                peer.connected,
+                peer.match_height,
+                _clock_text(peer.clock_ahead_us),
+                _milliseconds(peer.round_trip_us),
+            )
+            for peer in found.peers
+        ],
+    )
+    for warning in found.warnings:
+        click.echo(f"Warning: {warning}")
+
+
+def _clock_text(ahead_us: int | None) -> str:
+    return "-" if ahead_us is None else f"{ahead_us / 1e6:+.1f} s"
+
+
+def _milliseconds(time_us: int | None) -> str:
+    return "-" if time_us is None else f"{time_us / 1e3:.1f} ms"
