@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import grpc.aio
 
-from twinledger.client.read_tokens import ReadTokens, TokenChannel
+from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.credentials.channels import open_channel
 from twinledger.devnet.layout import Layout
 from twinledger.v1 import twin_service_pb2 as pb

@@ -27,6 +27,7 @@ from scripts.benchmark.held_node import TURNS
 from scripts.benchmark.load import Measurement, closed_loop
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client.access_operations import put_rule, rule
+from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.client.operations import (
     Operation,
     admit_identity,
@@ -35,7 +36,6 @@ from twinledger.client.operations import (
     set_property,
     update_twin,
 )
-from twinledger.client.read_tokens import ReadTokens, TokenChannel
 from twinledger.consensus import Append, Entry, EntryKind, Index, NodeId, Term, make_entry
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.nodes import Node

@@ -5,7 +5,7 @@ from typing import Any, cast
 import grpc
 
 from twinledger.client import Identity
-from twinledger.client.read_tokens import ReadTokens, TokenChannel
+from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 
 
 def calling_as(

@@ -11,7 +11,7 @@ from tests.memory import peak_memory
 from tests.transport_keys import channel
 from twinledger.client import Identity, connect
 from twinledger.client import operations as op
-from twinledger.client.failures import from_rpc
+from twinledger.client.connection.failures import from_rpc
 from twinledger.credentials.profile import TrustedNode
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create

@@ -10,8 +10,11 @@ from tests.integration import shifted_clock
 from tests.integration.accounts import POLL_S, WITHIN_S
 from tests.unit.client import clock
 from tests.unit.ledger.refusals import only_refused
-from twinledger.client import Code, connect, ledger_time, light, read_tokens
+from twinledger.client import Code, connect
 from twinledger.client import operations as op
+from twinledger.client.connection import read_tokens
+from twinledger.client.reading import light
+from twinledger.client.sending import ledger_time
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 

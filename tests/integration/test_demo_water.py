@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from twinledger.client.chain_records import Block
+from twinledger.client.records.chain import Block
 from twinledger.demos.water import command
 from twinledger.demos.water.chain import read_chain
 from twinledger.demos.water.tally import BlockContents

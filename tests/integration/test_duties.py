@@ -21,9 +21,9 @@ from tests.integration.accounts import (
 )
 from twinledger.client import Code, Ledger, LedgerError, connect
 from twinledger.client import operations as op
-from twinledger.client.failures import from_rpc
-from twinledger.client.nodes import Node, endpoints_of
-from twinledger.client.read_tokens import ReadTokens
+from twinledger.client.connection.failures import from_rpc
+from twinledger.client.connection.nodes import Node, endpoints_of
+from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry

@@ -19,7 +19,7 @@ from tests.integration.accounts import (
 )
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
-from twinledger.client.chain_records import NodeStatus
+from twinledger.client.records.chain import NodeStatus
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.witnesses import check_certificate, witness_set
 from twinledger.devnet.control import Devnet

@@ -10,7 +10,7 @@ from tests.integration.accounts import WITHIN_S, same_head
 from tests.unit.consortium.governed import join_of
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
-from twinledger.client.failures import Rejected
+from twinledger.client.connection.failures import Rejected
 from twinledger.client.governance_operations import bring_node, propose, vote
 from twinledger.client.operations import Operation
 from twinledger.devnet.control import Devnet

@@ -30,8 +30,8 @@ from tests.integration.accounts import (
 )
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
-from twinledger.client.nodes import Endpoint, Node, endpoints_of
-from twinledger.client.read_tokens import ReadTokens
+from twinledger.client.connection.nodes import Endpoint, Node, endpoints_of
+from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout

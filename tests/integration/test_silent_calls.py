@@ -11,7 +11,7 @@ from tests.integration.calling import calling_as
 from tests.integration.single_node import SingleNode
 from tests.unit.ledger.wire import admit, revoke
 from twinledger.client import Identity
-from twinledger.client.failures import from_rpc
+from twinledger.client.connection.failures import from_rpc
 from twinledger.credentials.channels import open_channel
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role

@@ -13,10 +13,10 @@ from tests.walks.virtual_network import Call
 from tests.walks.virtual_time import ON
 from twinledger.client import Code, Identity, LedgerError, OutcomeUnknown, Wait
 from twinledger.client import operations as op
-from twinledger.client.failures import NotTaken
-from twinledger.client.nodes import Nodes
-from twinledger.client.session import Session
-from twinledger.client.verified_reads import VerifiedReads
+from twinledger.client.connection.failures import NotTaken
+from twinledger.client.connection.nodes import Nodes
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.consensus import Index, Message, NodeId, Raft, election, roles
 from twinledger.consensus.messages import (
     Append,

@@ -28,7 +28,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from twinledger.client import operations, proofs
-    from twinledger.client.access_records import (
+    from twinledger.client.blocking.synchronous import SyncLedger, connect_sync
+    from twinledger.client.blocking.synchronous_operating import SyncOperatedNode
+    from twinledger.client.connecting import connect
+    from twinledger.client.connection.failures import Expired, OutcomeUnknown, Rejected
+    from twinledger.client.ledger import Ledger
+    from twinledger.client.operating import Leadership, OperatedNode, ShutOut
+    from twinledger.client.operations import Change, Operation
+    from twinledger.client.proofs import Proof, Question, TrustedHead
+    from twinledger.client.records.access import (
         AccessDecision,
         AccessRule,
         Explanation,
@@ -36,21 +44,15 @@ if TYPE_CHECKING:
         SignOff,
         TwinPolicy,
     )
-    from twinledger.client.chain_records import Block, Head, NodeRole, NodeStatus, PeerStatus
-    from twinledger.client.connecting import connect
-    from twinledger.client.consortium_records import (
+    from twinledger.client.records.chain import Block, Head, NodeRole, NodeStatus, PeerStatus
+    from twinledger.client.records.consortium import (
         Consortium,
         IdentityRecord,
         Member,
         NodeRecord,
     )
-    from twinledger.client.evidence import ListedEvidence
-    from twinledger.client.failures import Expired, OutcomeUnknown, Rejected
-    from twinledger.client.ledger import Ledger
-    from twinledger.client.operating import Leadership, OperatedNode, ShutOut
-    from twinledger.client.operations import Change, Operation
-    from twinledger.client.proofs import Proof, Question, TrustedHead
-    from twinledger.client.receipts import (
+    from twinledger.client.records.evidence import ListedEvidence
+    from twinledger.client.records.receipts import (
         Cursor,
         Receipt,
         ReceiptEvent,
@@ -58,10 +60,7 @@ if TYPE_CHECKING:
         TransactionStatus,
         Wait,
     )
-    from twinledger.client.synchronous import SyncLedger, connect_sync
-    from twinledger.client.synchronous_operating import SyncOperatedNode
-    from twinledger.client.transactions import SignedTransaction
-    from twinledger.client.twin_records import (
+    from twinledger.client.records.twins import (
         Origin,
         Property,
         Relationship,
@@ -71,9 +70,10 @@ if TYPE_CHECKING:
         Twin,
         TwinUpdate,
     )
+    from twinledger.client.sending.transactions import SignedTransaction
+    from twinledger.client.sending.window import Outcome
     from twinledger.client.twins import Direction
     from twinledger.client.values import PropertyValue, Value
-    from twinledger.client.window import Outcome
     from twinledger.credentials.identity import Identity
     from twinledger.credentials.profile import Profile, TrustedNode
     from twinledger.ledger.access import Effect, Permission
@@ -148,30 +148,30 @@ __all__ = [
 ]
 
 _HOMES: Final = {
-    "twinledger.client.access_records": (
+    "twinledger.client.records.access": (
         "AccessDecision AccessRule Explanation Ground SignOff TwinPolicy"
     ),
-    "twinledger.client.chain_records": "Block Head NodeRole NodeStatus PeerStatus",
+    "twinledger.client.records.chain": "Block Head NodeRole NodeStatus PeerStatus",
     "twinledger.client.connecting": "connect",
-    "twinledger.client.consortium_records": "Consortium IdentityRecord Member NodeRecord",
-    "twinledger.client.evidence": "ListedEvidence",
-    "twinledger.client.failures": "Expired OutcomeUnknown Rejected",
+    "twinledger.client.records.consortium": "Consortium IdentityRecord Member NodeRecord",
+    "twinledger.client.records.evidence": "ListedEvidence",
+    "twinledger.client.connection.failures": "Expired OutcomeUnknown Rejected",
     "twinledger.credentials.identity": "Identity",
     "twinledger.client.ledger": "Ledger",
     "twinledger.client.operating": "Leadership OperatedNode ShutOut",
     "twinledger.client.operations": "Change Operation",
     "twinledger.credentials.profile": "Profile TrustedNode",
     "twinledger.client.proofs": "Proof Question TrustedHead",
-    "twinledger.client.receipts": "Cursor Receipt ReceiptEvent Stage TransactionStatus Wait",
-    "twinledger.client.synchronous": "SyncLedger connect_sync",
-    "twinledger.client.synchronous_operating": "SyncOperatedNode",
-    "twinledger.client.transactions": "SignedTransaction",
-    "twinledger.client.twin_records": (
+    "twinledger.client.records.receipts": "Cursor Receipt ReceiptEvent Stage TransactionStatus Wait",
+    "twinledger.client.blocking.synchronous": "SyncLedger connect_sync",
+    "twinledger.client.blocking.synchronous_operating": "SyncOperatedNode",
+    "twinledger.client.sending.transactions": "SignedTransaction",
+    "twinledger.client.records.twins": (
         "Origin Property Relationship Trace TracedRelationship TracedTwin Twin TwinUpdate"
     ),
     "twinledger.client.twins": "Direction",
     "twinledger.client.values": "PropertyValue Value",
-    "twinledger.client.window": "Outcome",
+    "twinledger.client.sending.window": "Outcome",
     "twinledger.ledger.access": "Effect Permission",
     "twinledger.ledger.canonical": "Timestamp",
     "twinledger.ledger.errors": "Code LedgerError",

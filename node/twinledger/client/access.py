@@ -4,11 +4,11 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from twinledger.client import access_operations as build
-from twinledger.client.access_records import Explanation, TwinPolicy
+from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.operations import Operation
-from twinledger.client.reads import Reads
-from twinledger.client.receipts import Receipt
-from twinledger.client.session import Session, receipt_of
+from twinledger.client.reading.reads import Reads
+from twinledger.client.records.access import Explanation, TwinPolicy
+from twinledger.client.records.receipts import Receipt
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.access import Effect, Permission
 

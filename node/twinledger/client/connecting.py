@@ -7,20 +7,20 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
-from twinledger.client.attempts import LATE_SECONDS, Deadline
-from twinledger.client.consortium_records import Consortium, ask_consortium
-from twinledger.client.failures import MISTAKEN, RETRYABLE
-from twinledger.client.head_file import HeadFile
+from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
+from twinledger.client.connection.failures import MISTAKEN, RETRYABLE
+from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
+from twinledger.client.connection.polling import ask_all
+from twinledger.client.connection.read_tokens import ReadTokens
+from twinledger.client.connection.session import TIMEOUT_SECONDS, Session
 from twinledger.client.ledger import Ledger
-from twinledger.client.ledger_time import LIFETIME_US
-from twinledger.client.light import Light
-from twinledger.client.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
-from twinledger.client.plain_reads import PlainReads
-from twinledger.client.polling import ask_all
-from twinledger.client.proven_records import consortium_of
-from twinledger.client.read_tokens import ReadTokens
-from twinledger.client.session import TIMEOUT_SECONDS, Session
-from twinledger.client.verified_reads import VerifiedReads
+from twinledger.client.reading.head_file import HeadFile
+from twinledger.client.reading.light import Light
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.reading.proven_records import consortium_of
+from twinledger.client.reading.verified_reads import VerifiedReads
+from twinledger.client.records.consortium import Consortium, ask_consortium
+from twinledger.client.sending.ledger_time import LIFETIME_US
 from twinledger.consortium import members
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile

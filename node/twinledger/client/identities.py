@@ -4,13 +4,13 @@ from collections.abc import AsyncGenerator
 from datetime import datetime
 
 from twinledger.client import building, operations
-from twinledger.client.consortium_records import IdentityRecord
-from twinledger.client.governance import read_governed
+from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.governance_operations import rotate_key
 from twinledger.client.operations import Operation
-from twinledger.client.reads import Reads
-from twinledger.client.receipts import Receipt
-from twinledger.client.session import Session, receipt_of
+from twinledger.client.reading.reads import Reads
+from twinledger.client.records.consortium import IdentityRecord
+from twinledger.client.records.governance import read_governed
+from twinledger.client.records.receipts import Receipt
 from twinledger.consortium.identities import endorse_admin
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names

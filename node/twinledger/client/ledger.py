@@ -5,26 +5,26 @@ from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Sequence
 from typing import Final
 
 from twinledger.client.access import Access
-from twinledger.client.agreement import executed_height
-from twinledger.client.chain_records import Block, Head, NodeStatus
-from twinledger.client.consortium_records import Consortium
-from twinledger.client.evidence import ListedEvidence, read_evidence
-from twinledger.client.governance import Governed
+from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.identities import Identities
-from twinledger.client.many import ManyItem, outcomes_of
-from twinledger.client.nodes import Node
 from twinledger.client.operating import OperatedNode
 from twinledger.client.operations import Operation
-from twinledger.client.pipeline import Pipeline
 from twinledger.client.proofs import Proof, Question, TrustedHead, verified
-from twinledger.client.reads import Reads
-from twinledger.client.receipts import Cursor, Receipt, TransactionStatus, Wait
-from twinledger.client.session import Session, receipt_of
-from twinledger.client.transactions import SignedTransaction
-from twinledger.client.truncation import naming_truncation
-from twinledger.client.twin_records import TwinUpdate
+from twinledger.client.reading.agreement import executed_height
+from twinledger.client.reading.reads import Reads
+from twinledger.client.reading.truncation import naming_truncation
+from twinledger.client.records.chain import Block, Head, NodeStatus
+from twinledger.client.records.consortium import Consortium
+from twinledger.client.records.evidence import ListedEvidence, read_evidence
+from twinledger.client.records.governance import Governed
+from twinledger.client.records.receipts import Cursor, Receipt, TransactionStatus, Wait
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.sending.many import ManyItem, outcomes_of
+from twinledger.client.sending.pipeline import Pipeline
+from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client.sending.window import Outcome
 from twinledger.client.twins import Twins
-from twinledger.client.window import Outcome
 from twinledger.consensus import NodeId
 from twinledger.consortium.node_changes import endorse_witness
 from twinledger.consortium.proposals import Proposal

@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from twinledger.client.attempts import Attempts, Deadline
-from twinledger.client.chain_records import NodeStatus
-from twinledger.client.nodes import Node
-from twinledger.client.session import Session
+from twinledger.client.connection.attempts import Attempts, Deadline
+from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.session import Session
+from twinledger.client.records.chain import NodeStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import operator_service_pb2
 

@@ -5,11 +5,11 @@ from datetime import datetime
 from enum import Enum
 
 from twinledger.client import building, operations
+from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.operations import Operation
-from twinledger.client.reads import Reads
-from twinledger.client.receipts import Receipt
-from twinledger.client.session import Session, receipt_of
-from twinledger.client.twin_records import Trace, Twin, TwinUpdate
+from twinledger.client.reading.reads import Reads
+from twinledger.client.records.receipts import Receipt
+from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.client.values import Value
 from twinledger.v1 import twin_service_pb2
 

@@ -8,10 +8,10 @@ from typing import Any, Final
 
 import grpc.aio
 
-from twinledger.client.chain_records import NodeRole, NodeStatus
-from twinledger.client.failures import from_rpc
-from twinledger.client.nodes import Endpoint, Node, endpoints_of
-from twinledger.client.read_tokens import ReadTokens
+from twinledger.client.connection.failures import from_rpc
+from twinledger.client.connection.nodes import Endpoint, Node, endpoints_of
+from twinledger.client.connection.read_tokens import ReadTokens
+from twinledger.client.records.chain import NodeRole, NodeStatus
 from twinledger.credentials.profile import Profile
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess

@@ -10,9 +10,9 @@ import grpc
 from twinledger.cli.nodes.status import caller_named
 from twinledger.cli.shell.connection import find_target
 from twinledger.client import Identity
-from twinledger.client.failures import from_rpc
-from twinledger.client.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
-from twinledger.client.read_tokens import ReadTokens
+from twinledger.client.connection.failures import from_rpc
+from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
+from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.consortium.genesis import chain_id as chain_id_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.backup_folder import BackupFolder, backup_invalid

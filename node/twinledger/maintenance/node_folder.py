@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from twinledger.cli.shell.files import read_file
-from twinledger.client.nodes import Endpoint
+from twinledger.client.connection.nodes import Endpoint
 from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.join_file import JoinFile

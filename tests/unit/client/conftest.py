@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from tests.unit.client.fake_node import FakeLedger, FakeNode
-from twinledger.client import Identity, light
+from twinledger.client import Identity
+from twinledger.client.reading import light
 
 Nodes = Callable[[int], list[FakeNode]]
 

@@ -11,22 +11,16 @@ from tests.unit.client.clock import put_into
 from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from tests.unit.ledger.refusals import refused
-from twinledger.client import (
-    Identity,
-    Ledger,
-    agreement,
-    attempts,
-    connect,
-    connecting,
-    verified_reads,
-)
-from twinledger.client import session as session_module
-from twinledger.client.agreement import agreed
-from twinledger.client.governance import Governed, read_proposals
-from twinledger.client.nodes import Endpoint, Node, Nodes, needed
-from twinledger.client.polling import Agreed, ask_all
-from twinledger.client.read_tokens import ReadTokens
-from twinledger.client.session import Session
+from twinledger.client import Identity, Ledger, connect, connecting
+from twinledger.client.connection import attempts
+from twinledger.client.connection import session as session_module
+from twinledger.client.connection.nodes import Endpoint, Node, Nodes, needed
+from twinledger.client.connection.polling import Agreed, ask_all
+from twinledger.client.connection.read_tokens import ReadTokens
+from twinledger.client.connection.session import Session
+from twinledger.client.reading import agreement, verified_reads
+from twinledger.client.reading.agreement import agreed
+from twinledger.client.records.governance import Governed, read_proposals
 from twinledger.consensus import NodeId
 from twinledger.consortium.node_changes import endorse_witness
 from twinledger.consortium.protocol import GENESIS_PROTOCOL

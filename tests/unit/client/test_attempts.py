@@ -4,10 +4,11 @@ import pytest
 
 from tests.unit.client.clock import Clock, put_into
 from tests.unit.client.looped import looped
-from twinledger.client import Code, LedgerError, attempts
-from twinledger.client.attempts import Attempts, Deadline
-from twinledger.client.nodes import Endpoint, Node, Nodes
-from twinledger.client.read_tokens import ReadTokens
+from twinledger.client import Code, LedgerError
+from twinledger.client.connection import attempts
+from twinledger.client.connection.attempts import Attempts, Deadline
+from twinledger.client.connection.nodes import Endpoint, Node, Nodes
+from twinledger.client.connection.read_tokens import ReadTokens
 
 TIMEOUT_S = 30.0
 BEYOND_US = 3_600_000_000

@@ -13,7 +13,13 @@ from google.rpc import error_details_pb2, status_pb2
 from tests.unit.client.fake_node import FakeNode, Refusal
 from tests.unit.client.looped import looped, until
 from twinledger.client import Code
-from twinledger.client.failures import Ending, NotReached, NotTaken, from_answer, from_rpc
+from twinledger.client.connection.failures import (
+    Ending,
+    NotReached,
+    NotTaken,
+    from_answer,
+    from_rpc,
+)
 from twinledger.credentials.channels import open_channel
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 

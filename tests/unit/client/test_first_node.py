@@ -12,10 +12,10 @@ from tests.unit.client.fake_node import CHAIN_ID, GIVE_UP_SECONDS
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Profile, TrustedNode, connect
-from twinledger.client import nodes as nodes_module
-from twinledger.client.nodes import Endpoint
-from twinledger.client.nodes import Nodes as Known
-from twinledger.client.read_tokens import ReadTokens
+from twinledger.client.connection import nodes as nodes_module
+from twinledger.client.connection.nodes import Endpoint
+from twinledger.client.connection.nodes import Nodes as Known
+from twinledger.client.connection.read_tokens import ReadTokens
 
 
 @pytest.fixture

@@ -9,18 +9,10 @@ from tests.unit.client import clock
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import FakeLedger, FakeNode, Loss, Refusal
 from tests.unit.client.looped import looped, until
-from twinledger.client import (
-    Code,
-    Cursor,
-    Identity,
-    LedgerError,
-    Operation,
-    attempts,
-    connect,
-    operations,
-)
-from twinledger.client.session import TIMEOUT_SECONDS
-from twinledger.client.twin_records import updates_of_block
+from twinledger.client import Code, Cursor, Identity, LedgerError, Operation, connect, operations
+from twinledger.client.connection import attempts
+from twinledger.client.connection.session import TIMEOUT_SECONDS
+from twinledger.client.records.twins import updates_of_block
 from twinledger.v1 import block_pb2, twin_service_pb2
 
 

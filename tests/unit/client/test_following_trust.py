@@ -15,7 +15,7 @@ from tests.unit.execution.chain import START_US, member
 from tests.unit.ledger.refusals import refused
 from tests.unit.proofs.world import World
 from twinledger.client import Code, Profile, TrustedNode, connect
-from twinledger.client import light as light_module
+from twinledger.client.reading import light as light_module
 from twinledger.consortium.nodes import NodeCertificate
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.names import MemberName

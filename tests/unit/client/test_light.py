@@ -15,12 +15,13 @@ from tests.unit.client.proving_node import ProvingNode
 from tests.unit.ledger.refusals import refused
 from tests.unit.proofs.test_light import grown, head, other_since
 from tests.unit.proofs.world import World
-from twinledger.client import Code, Profile, TrustedNode, connect, session
-from twinledger.client import head_file as head_file_module
-from twinledger.client import light as light_module
+from twinledger.client import Code, Profile, TrustedNode, connect
 from twinledger.client import operations as op
-from twinledger.client.head_file import HeadFile
+from twinledger.client.connection import session
 from twinledger.client.proofs import TrustedHead
+from twinledger.client.reading import head_file as head_file_module
+from twinledger.client.reading import light as light_module
+from twinledger.client.reading.head_file import HeadFile
 from twinledger.credentials.atomic_file import replace_file
 from twinledger.ledger.checkpoint import head_of
 from twinledger.ledger.errors import LedgerError

@@ -14,9 +14,9 @@ from tests.unit.ledger.wire import set_, update
 from tests.unit.proofs.cases import recovered_world, until_the_second_change
 from tests.unit.proofs.world import World
 from twinledger.client import Code, connect, proofs
-from twinledger.client import light as light_module
-from twinledger.client.head_file import HeadFile
 from twinledger.client.proofs import TrustedHead
+from twinledger.client.reading import light as light_module
+from twinledger.client.reading.head_file import HeadFile
 from twinledger.v1 import ledger_service_pb2 as pb
 
 FORK = 7

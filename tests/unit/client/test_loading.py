@@ -56,4 +56,4 @@ def test_an_identity_is_had_without_grpc():
 def test_a_node_loads_no_client():
     loaded = loaded_by("import twinledger.node.main")
     assert "twinledger.node.running" in loaded
-    assert not loaded & {"twinledger.client.ledger", "twinledger.client.session", "rich"}
+    assert not loaded & {"twinledger.client.ledger", "twinledger.client.connection.session", "rich"}

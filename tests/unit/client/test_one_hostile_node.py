@@ -23,12 +23,11 @@ from twinledger.client import (
     LedgerError,
     OutcomeUnknown,
     Stage,
-    attempts,
     connect,
-    following,
     operations,
-    session,
 )
+from twinledger.client.connection import attempts, session
+from twinledger.client.reading import following
 from twinledger.v1 import ledger_service_pb2 as pb
 
 A_THOUSAND_YEARS_US = 1000 * 365 * 86_400 * 1_000_000

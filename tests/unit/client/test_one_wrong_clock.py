@@ -13,17 +13,9 @@ from tests.unit.client.looped import looped
 from tests.unit.client.proving_node import ProvingNode
 from tests.unit.ledger.refusals import refused
 from tests.unit.proofs.test_light import grown
-from twinledger.client import (
-    Code,
-    Cursor,
-    Identity,
-    Ledger,
-    attempts,
-    connect,
-    operations,
-    pipeline,
-    proofs,
-)
+from twinledger.client import Code, Cursor, Identity, Ledger, connect, operations, proofs
+from twinledger.client.connection import attempts
+from twinledger.client.sending import pipeline
 
 CLOCK = Refusal("TOKEN_EXPIRED", detail="by this node's clock it was made 3600 s ago")
 REFUSALS = [

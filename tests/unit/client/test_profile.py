@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from twinledger.client import Code, LedgerError, Profile, TrustedNode
-from twinledger.client.nodes import endpoints_of
+from twinledger.client.connection.nodes import endpoints_of
 
 CHAIN = bytes(range(32))
 NODES = (

@@ -17,8 +17,8 @@ from twinledger.client import (
     Role,
     TracedRelationship,
     connect,
-    session,
 )
+from twinledger.client.connection import session
 from twinledger.v1 import consortium_service_pb2, operation_pb2
 
 

@@ -17,7 +17,7 @@ from tests.unit.client.proving_node import ProvingNode
 from tests.unit.client.test_following_trust import rotate
 from tests.unit.proofs.test_light import grown
 from twinledger.client import Profile, TrustedNode, connect
-from twinledger.client import light as light_module
+from twinledger.client.reading import light as light_module
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

@@ -1,7 +1,7 @@
 """What a client was told of the ledger's height: kept while it can be true."""
 
-from twinledger.client.nodes import Endpoint
-from twinledger.client.seen import Seen
+from twinledger.client.connection.nodes import Endpoint
+from twinledger.client.connection.seen import Seen
 
 TELLER, ONE, OTHER = "maker", "plant", "utility"
 

@@ -10,11 +10,12 @@ import pytest
 from tests.unit.client.clock import Clock, put_into
 from tests.unit.client.looped import looped
 from tests.unit.ledger.refusals import refused
-from twinledger.client import Code, LedgerError, attempts
-from twinledger.client.attempts import ATTEMPT_SECONDS, Deadline
-from twinledger.client.nodes import Endpoint, Node, Nodes
-from twinledger.client.read_tokens import ReadTokens
-from twinledger.client.session import Session
+from twinledger.client import Code, LedgerError
+from twinledger.client.connection import attempts
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS, Deadline
+from twinledger.client.connection.nodes import Endpoint, Node, Nodes
+from twinledger.client.connection.read_tokens import ReadTokens
+from twinledger.client.connection.session import Session
 from twinledger.v1.ledger_service_pb2 import GetHeadResponse, GetReadHeightResponse
 
 

@@ -8,9 +8,10 @@ import pytest
 from tests.unit.client.looped import looped
 from tests.unit.client.test_agreement import session_of
 from tests.unit.ledger.refusals import refused
-from twinledger.client import Code, Expired, LedgerError, attempts
-from twinledger.client.nodes import Node
-from twinledger.client.session import Session
+from twinledger.client import Code, Expired, LedgerError
+from twinledger.client.connection import attempts
+from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.session import Session
 
 CLOCK = LedgerError(Code.TOKEN_EXPIRED, "a minute ago")
 LOST = LedgerError(Code.CONNECTION_LOST, "Socket closed")

@@ -14,12 +14,11 @@ from twinledger.client import (
     OutcomeUnknown,
     Rejected,
     Stage,
-    attempts,
     connect,
-    failures,
     operations,
 )
-from twinledger.client.session import TIMEOUT_SECONDS
+from twinledger.client.connection import attempts, failures
+from twinledger.client.connection.session import TIMEOUT_SECONDS
 
 BEYOND_THE_DEADLINE_US = 3_600_000_000
 

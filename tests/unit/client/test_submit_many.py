@@ -22,9 +22,8 @@ from twinledger.client import (
     Wait,
     connect,
     operations,
-    pipeline,
-    transactions,
 )
+from twinledger.client.sending import pipeline, transactions
 
 TIMEOUT_S = 60.0
 

@@ -24,11 +24,11 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.access import Access
+from twinledger.client.blocking.synchronous_access import SyncAccess
+from twinledger.client.blocking.synchronous_operating import SyncOperatedNode
+from twinledger.client.blocking.synchronous_twins import SyncIdentities, SyncTwins
 from twinledger.client.identities import Identities
 from twinledger.client.operating import OperatedNode
-from twinledger.client.synchronous_access import SyncAccess
-from twinledger.client.synchronous_operating import SyncOperatedNode
-from twinledger.client.synchronous_twins import SyncIdentities, SyncTwins
 from twinledger.client.twins import Twins
 
 PAIRS = [

@@ -27,11 +27,11 @@ from twinledger.client import (
     OutcomeUnknown,
     Rejected,
     SignedTransaction,
-    attempts,
     connect,
     operations,
-    pipeline,
 )
+from twinledger.client.connection import attempts
+from twinledger.client.sending import pipeline
 from twinledger.v1 import ledger_service_pb2 as pb
 
 NOT_LET_IN = Refusal("TOKEN_REFUSED")

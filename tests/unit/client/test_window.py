@@ -3,9 +3,9 @@
 import pytest
 
 from twinledger.client import Code, LedgerError, OutcomeUnknown, SignedTransaction
-from twinledger.client.failures import Expired, NotReached, NotTaken
-from twinledger.client.transactions import TRANSACTION_BYTES_MAX, Deliveries
-from twinledger.client.window import Window
+from twinledger.client.connection.failures import Expired, NotReached, NotTaken
+from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, Deliveries
+from twinledger.client.sending.window import Window
 
 BUSY = NotTaken(Code.POOL_FULL)
 GONE = LedgerError(Code.CONNECTION_LOST)

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from twinledger.client import Profile, TrustedNode
-from twinledger.client.chain_records import NodeStatus
+from twinledger.client.records.chain import NodeStatus
 from twinledger.devnet.layout import NodeEntry
 from twinledger.devnet.status import NodeView, _ways, agreed_leader, leader_of
 from twinledger.v1.operator_service_pb2 import GetStatusResponse, NodeRole

@@ -9,7 +9,7 @@ from tests.unit.ledger.wire import create, increment, set_, update
 from tests.unit.proofs.cases import PUMP, everything, transaction_id, world
 from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict, verdict
 from tests.unit.proofs.world import World
-from twinledger.client.proven_records import transactions_of
+from twinledger.client.reading.proven_records import transactions_of
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import assemble, parse

@@ -17,8 +17,8 @@ from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
 from twinledger.client import Consortium, Identity, Ledger, Member, Profile
-from twinledger.client.governance import Governed
-from twinledger.client.proven_records import consortium_of
+from twinledger.client.reading.proven_records import consortium_of
+from twinledger.client.records.governance import Governed
 from twinledger.credentials.certificates import fingerprint
 
 _JOIN_EXAMPLE = """

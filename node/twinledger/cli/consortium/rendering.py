@@ -8,7 +8,7 @@ import click
 
 from twinledger.cli.shell.output import print_fields, print_table, time_text
 from twinledger.client import Receipt
-from twinledger.client.governance import Governed
+from twinledger.client.records.governance import Governed
 from twinledger.consensus import NodeId
 from twinledger.consortium.join_file import JoinFile
 from twinledger.consortium.members import Consortium

@@ -16,7 +16,7 @@ from twinledger.cli.shell.failures import failures_told
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json, print_table
 from twinledger.client import ShutOut
-from twinledger.client.nodes import Endpoint, endpoints_of
+from twinledger.client.connection.nodes import Endpoint, endpoints_of
 from twinledger.ledger import names
 from twinledger.ledger.errors import LedgerError
 

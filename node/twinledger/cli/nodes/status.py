@@ -18,10 +18,10 @@ from twinledger.cli.shell.output import print_fields, print_json, print_table, t
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.cli.shell.rendering import node_status_json
 from twinledger.client import Identity, NodeStatus
-from twinledger.client.attempts import Attempts, Deadline
-from twinledger.client.consortium_records import read_consortium
-from twinledger.client.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
-from twinledger.client.read_tokens import ReadTokens
+from twinledger.client.connection.attempts import Attempts, Deadline
+from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
+from twinledger.client.connection.read_tokens import ReadTokens
+from twinledger.client.records.consortium import read_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import operator_service_pb2
 

@@ -11,7 +11,7 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.client import Ledger
-from twinledger.client.read_tokens import bearer_token
+from twinledger.client.connection.read_tokens import bearer_token
 from twinledger.credentials.certificates import host_names, to_pem
 from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger.checkpoint import head_of, origin_of

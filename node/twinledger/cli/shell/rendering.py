@@ -17,9 +17,9 @@ from twinledger.client import (
     Twin,
     TwinUpdate,
 )
-from twinledger.client.chain_records import body_of
 from twinledger.client.json_values import value_to_json
 from twinledger.client.operation_json import operation_to_json
+from twinledger.client.records.chain import body_of
 
 
 def cursor_json(cursor: Cursor) -> str:

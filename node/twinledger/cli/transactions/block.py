@@ -8,7 +8,7 @@ from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.cli.shell.rendering import block_json, operation_text, outcome_text
 from twinledger.client import Block, Ledger
-from twinledger.client.chain_records import body_of
+from twinledger.client.records.chain import body_of
 from twinledger.ledger.errors import Code, LedgerError
 
 _HEAD = "head"

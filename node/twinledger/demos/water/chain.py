@@ -6,7 +6,7 @@ receipts it serves must be those that the header commits to.
 
 from collections.abc import AsyncIterable, AsyncIterator
 
-from twinledger.client.chain_records import Block, body_of
+from twinledger.client.records.chain import Block, body_of
 from twinledger.demos.water.tally import BlockContents
 from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.receipt import EventKind

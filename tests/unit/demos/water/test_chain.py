@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from twinledger.client.chain_records import Block
+from twinledger.client.records.chain import Block
 from twinledger.demos.water.chain import ChainBroken, read_block
 from twinledger.ledger.header import BlockHeader, Height
 from twinledger.ledger.merkle import tree_hash

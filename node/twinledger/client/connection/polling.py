@@ -1,0 +1,61 @@
+"""Asks the nodes of all members at once; each member's answer counts once."""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import Generic, TypeVar
+
+from twinledger.client.connection.attempts import Deadline
+from twinledger.client.connection.nodes import Node, Nodes
+
+Answer = TypeVar("Answer")
+
+_logger = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class Agreed(Generic[Answer]):
+    """An answer, and the nodes that gave it.
+
+    Attributes:
+        answer: The answer.
+        height: The height that they have executed.
+        nodes: Their ids, or their addresses where no id is known.
+    """
+
+    answer: Answer
+    height: int
+    nodes: tuple[str, ...]
+
+
+async def ask_all(
+    nodes: Nodes, read: Callable[[Node, float], Awaitable[tuple[int, Answer]]], seconds: float
+) -> list[Agreed[Answer]]:
+    """Returns one answer per member, leaving out nodes that time out or return an error."""
+
+    async def ask(ways: list[Node]) -> tuple[str, Agreed[Answer]] | None:
+        deadline = Deadline(seconds)  # for the node, not for each of its certificates
+        for node in ways:
+            try:
+                height, answer = await read(node, deadline.remaining)
+            except Exception as error:  # noqa: BLE001 - an answer may lead to anything
+                _logger.debug("%s gives no answer that counts: %s", node.endpoint, error)
+                continue
+            name = node.endpoint.node_id or node.address
+            return nodes.owner(node), Agreed(answer, height, (name,))
+        return None
+
+    by_member: dict[str, Agreed[Answer]] = {}
+    for member, answer in filter(None, await asyncio.gather(*map(ask, nodes.ways()))):
+        if member not in by_member or by_member[member].height < answer.height:
+            by_member[member] = answer
+    return list(by_member.values())
+
+
+async def confirmed_height(
+    nodes: Nodes, read: Callable[[Node, float], Awaitable[tuple[int, None]]], seconds: float
+) -> int:
+    """The greatest height that more members have than may lie; 0 if too few answer."""
+    heights = sorted(each.height for each in await ask_all(nodes, read, seconds))
+    return heights[-nodes.needed] if len(heights) >= nodes.needed else 0

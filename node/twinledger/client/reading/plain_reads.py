@@ -1,0 +1,227 @@
+"""Reads that take a node at its word: for whoever runs that node.
+
+The same calls as in ``verified_reads``, which is what a client uses unless it says otherwise.
+"""
+
+from collections.abc import AsyncGenerator, Sequence
+from typing import Final
+
+from twinledger.client import building
+from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.session import Session, Settle
+from twinledger.client.reading import following
+from twinledger.client.records.access import Explanation, TwinPolicy
+from twinledger.client.records.chain import Block, Head
+from twinledger.client.records.consortium import Consortium, IdentityRecord, read_consortium
+from twinledger.client.records.governance import Governed, read_governed, read_proposals
+from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
+from twinledger.client.records.twins import Trace, Twin, TwinUpdate
+from twinledger.consortium.proposals import Proposal
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
+
+
+class PlainReads:
+    """What nodes answer."""
+
+    uncertified_height: int = 0
+    """A node's word is as new as the node."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+
+    async def twin(self, twin_id: str, timeout_seconds: float | None) -> Twin:
+        """A twin."""
+
+        async def attempt(node: Node, seconds: float) -> Twin:
+            request = building.request(
+                twin_service_pb2.GetTwinRequest,
+                twin_id=twin_id,
+                min_height=self._session.seen.height,
+            )
+            response = await node.twins.GetTwin(request, timeout=seconds)
+            return Twin.from_message(response.twin, response.height)
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def twins(self, request: twin_service_pb2.ListTwinsRequest) -> AsyncGenerator[Twin, None]:
+        """Twins without properties and relationships, page after page."""
+
+        async def attempt(node: Node, seconds: float) -> tuple[list[Twin], str]:
+            page = await node.twins.ListTwins(request, timeout=seconds)
+            return [Twin.from_message(each, page.height) for each in page.twins], page.next_after_id
+
+        while True:
+            twins, request.after_id = await self._session.read(attempt)
+            for twin in twins:
+                yield twin
+            if not request.after_id:
+                return
+
+    async def history(
+        self, request: twin_service_pb2.GetHistoryRequest
+    ) -> AsyncGenerator[TwinUpdate, None]:
+        """A twin's updates, page after page."""
+
+        async def attempt(node: Node, seconds: float) -> tuple[list[TwinUpdate], int]:
+            page = await node.twins.GetHistory(request, timeout=seconds)
+            return [TwinUpdate.from_message(each) for each in page.updates], page.current_version
+
+        while True:
+            updates, newest = await self._session.read(attempt)
+            for update in updates:
+                yield update
+            if not updates or updates[-1].version >= newest:
+                return
+            request.after_version = updates[-1].version
+
+    async def trace(
+        self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None
+    ) -> Trace:
+        """What lies up or down the relationships."""
+
+        async def attempt(node: Node, seconds: float) -> Trace:
+            return Trace.from_message(await node.twins.Trace(request, timeout=seconds))
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def watch(
+        self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
+    ) -> AsyncGenerator[TwinUpdate, None]:
+        """Updates as they happen."""
+        begin = after or await following.newest(self._session)
+        async for update in following.watch(self._session, twin_ids, prefix, begin):
+            yield update
+
+    async def transaction(
+        self, transaction_id: bytes, timeout_seconds: float | None
+    ) -> TransactionStatus:
+        """What is known of a transaction."""
+        return await get_transaction(self._session, transaction_id, timeout_seconds, self.settled)
+
+    async def settled(
+        self, status: TransactionStatus, timeout_seconds: float | None
+    ) -> TransactionStatus:
+        """What a node has told of a transaction that it says is certified."""
+        del timeout_seconds
+        return status
+
+    async def block(self, height: int, timeout_seconds: float | None) -> Block:
+        """A block."""
+
+        async def attempt(node: Node, seconds: float) -> Block:
+            return await read_block(node, seconds, height)
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block, None]:
+        """Blocks in order."""
+        async for message in following.blocks(self._session, from_height, to_height):
+            yield Block.from_message(message)
+
+    async def head(self, timeout_seconds: float | None) -> Head:
+        """The newest block."""
+
+        async def attempt(node: Node, seconds: float) -> Head:
+            request = ledger_service_pb2.GetHeadRequest()
+            return Head.from_message(await node.ledger.GetHead(request, timeout=seconds))
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def policy(self, twin_id: str, timeout_seconds: float | None) -> TwinPolicy:
+        """A twin's policy."""
+        request = building.request(twin_service_pb2.GetAccessRequest, twin_id=twin_id)
+
+        async def attempt(node: Node, seconds: float) -> TwinPolicy:
+            return TwinPolicy.from_message(await node.twins.GetAccess(request, timeout=seconds))
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def explanation(
+        self, twin_id: str, path: str, identity: str, timeout_seconds: float | None
+    ) -> Explanation:
+        """Which rule decides what an identity may do."""
+        request = building.request(
+            twin_service_pb2.ExplainAccessRequest, twin_id=twin_id, path=path, identity=identity
+        )
+
+        async def attempt(node: Node, seconds: float) -> Explanation:
+            answer = await node.twins.ExplainAccess(request, timeout=seconds)
+            return Explanation.from_message(answer)
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def consortium(self, timeout_seconds: float | None) -> Consortium:
+        """The members and their nodes."""
+        return await self._session.read(read_consortium, timeout_seconds)
+
+    async def governed(self, timeout_seconds: float | None) -> Governed:
+        """What the members agreed on."""
+        return await self._session.read(read_governed, timeout_seconds)
+
+    async def proposals(self, timeout_seconds: float | None) -> list[Proposal]:
+        """The newest proposals."""
+        _, found = await self._session.read(read_proposals, timeout_seconds)
+        return found
+
+    async def identities(
+        self, request: consortium_service_pb2.ListIdentitiesRequest
+    ) -> AsyncGenerator[IdentityRecord, None]:
+        """Identities, page after page."""
+
+        async def attempt(node: Node, seconds: float) -> tuple[list[IdentityRecord], str]:
+            page = await node.consortium.ListIdentities(request, timeout=seconds)
+            found = [IdentityRecord.from_message(each) for each in page.identities]
+            return found, page.next_after_identity
+
+        while True:
+            records, request.after_identity = await self._session.read(attempt)
+            for record in records:
+                yield record
+            if not request.after_identity:
+                return
+
+
+async def read_block(node: Node, seconds: float, height: int) -> Block:
+    """Asks one node for a block."""
+    request = building.request(ledger_service_pb2.GetBlockRequest, height=height)
+    return Block.from_message((await node.ledger.GetBlock(request, timeout=seconds)).block)
+
+
+async def get_transaction(
+    session: Session, transaction_id: bytes, timeout_seconds: float | None, settled: Settle
+) -> TransactionStatus:
+    """What is known of a transaction; that there is no receipt takes several nodes."""
+    request = building.request(
+        ledger_service_pb2.GetTransactionRequest, transaction_id=transaction_id
+    )
+    stages: dict[str, Stage] = {}  # by member
+
+    async def attempt(node: Node, seconds: float) -> TransactionStatus:
+        response = await node.ledger.GetTransaction(request, timeout=seconds)
+        status = TransactionStatus.from_message(response.status)
+        if status.transaction_id != transaction_id:
+            raise LedgerError(Code.ANSWER_UNPROVEN, "it is about another transaction")
+        if status.receipt is None:
+            if status.stage not in _WITHOUT_RECEIPT:
+                raise LedgerError(Code.ANSWER_UNPROVEN, f"{status.stage} without a receipt")
+            stages[session.nodes.owner(node)] = status.stage
+            raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
+        status = await settled(status, seconds)
+        session.note(status.receipt, node)
+        return status
+
+    try:
+        return await session.read(attempt, timeout_seconds)
+    except LedgerError as error:
+        if error.code is not Code.TRANSACTION_NOT_FOUND or not stages:
+            raise
+    # Whoever reads EXPIRED signs the same order anew, so one liar must not be enough for it.
+    if [*stages.values()].count(Stage.EXPIRED) >= session.nodes.needed:
+        return TransactionStatus(transaction_id, Stage.EXPIRED, None)
+    # One may wait at the node that took it and be unknown to the others.
+    waits = Stage.PENDING in stages.values()
+    return TransactionStatus(transaction_id, Stage.PENDING if waits else Stage.UNKNOWN, None)
+
+
+_WITHOUT_RECEIPT: Final = (Stage.UNKNOWN, Stage.PENDING, Stage.EXPIRED)

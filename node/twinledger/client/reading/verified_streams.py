@@ -1,0 +1,182 @@
+"""Blocks, histories and watches whose items are proven: plain streams say what to look at.
+
+Blocks are linked by their hashes, so one proof serves a run of them. Updates are proven by the
+transactions that made them and their receipts, a page or a block at a time.
+"""
+
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from twinledger.client import proofs
+from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.session import Session
+from twinledger.client.reading import following
+from twinledger.client.reading.proven_records import (
+    ProvenTransaction,
+    proven_update,
+    transactions_of,
+)
+from twinledger.client.records.chain import Block
+from twinledger.client.records.receipts import Cursor
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader, header_hash
+from twinledger.ledger.merkle import tree_hash
+from twinledger.v1 import block_pb2, twin_service_pb2
+from twinledger.v1 import ledger_service_pb2 as pb
+
+if TYPE_CHECKING:
+    from twinledger.client.reading.verified_reads import VerifiedReads
+
+_RUN_BLOCKS: Final = 64
+_RUN_BYTES: Final = 8 << 20
+"""Blocks that wait for one proof together, at most."""
+
+Updates = Sequence[twin_service_pb2.TwinUpdate]
+
+
+async def blocks(
+    session: Session, reads: "VerifiedReads", from_height: int, to_height: int | None
+) -> AsyncGenerator[Block, None]:
+    """Blocks in order, each proven under a later head."""
+    due, parent, size, certified = from_height, b"", 0, -1
+    run: list[block_pb2.Block] = []
+
+    def open_stream(node: Node) -> following.BlockStream:
+        # What the node before has not proven is asked again.
+        run.clear()
+        return following.stream_blocks(node, due, to_height)
+
+    async def checked(response: pb.StreamBlocksResponse) -> Sequence[block_pb2.Block]:
+        nonlocal due, parent, size, certified
+        message, height = response.block, due + len(run)
+        following.require_height(message, height)
+        _require_linked(message, header_hash(run[-1].header) if run else parent)
+        run.append(message)
+        size = message.ByteSize() + (size if len(run) > 1 else 0)
+        if height > certified:
+            certified = await reads.height(height)
+        if height not in (certified, to_height) and len(run) < _RUN_BLOCKS and size <= _RUN_BYTES:
+            return ()
+        await _prove_last(reads, height, message.header)
+        due, parent, proven = height + 1, header_hash(message.header), run.copy()
+        run.clear()
+        return proven
+
+    if to_height is not None and from_height > to_height:
+        return
+    async for proven in following.resuming(session, open_stream, checked):
+        for each in proven:
+            yield Block.from_message(each, proven=True)
+        if to_height is not None and due > to_height:
+            return
+
+
+def _require_linked(message: block_pb2.Block, parent: bytes) -> None:
+    """Refuses a block that does not fit together, or does not follow `parent`, if there is one."""
+    header = BlockHeader.decode(message.header)
+    if parent and header.parent_hash != parent:
+        raise _unproven(f"block {header.height} does not follow the one before it")
+    if tree_hash(message.transactions) != header.transactions_root:
+        raise _unproven(f"block {header.height} has other transactions")
+    if tree_hash(message.receipts) != header.receipts_root:
+        raise _unproven(f"block {header.height} has other receipts")
+
+
+async def _prove_last(reads: "VerifiedReads", height: int, header: bytes) -> None:
+    question = proofs.block_transactions(height)
+    found = await reads.ask(question, min_height=height, now=False)
+    if found.claim.blocks[0].block.header != header:
+        raise _unproven(f"the certified block of height {height} is another one")
+
+
+async def history(
+    session: Session, reads: "VerifiedReads", request: twin_service_pb2.GetHistoryRequest
+) -> AsyncGenerator[TwinUpdate, None]:
+    """A twin's updates, versions ascending without a gap, up to the proven version."""
+    version, height = await reads.version(request.twin_id)
+    # Whichever node tells the pages, it must have come so far.
+    session.seen.prove(height)
+
+    async def attempt(node: Node, seconds: float) -> list[twin_service_pb2.TwinUpdate]:
+        page = (await node.twins.GetHistory(request, timeout=seconds)).updates
+        told = [each for each in page if each.version <= version]
+        question = proofs.updates(
+            request.twin_id,
+            after_version=request.after_version,
+            page_size=max(1, len(told)),
+        )
+        proven = transactions_of((await reads.ask(question, seconds, now=False)).claim)
+        shown = _contiguous(request, told, proven)
+        if not shown:
+            said = f"{request.twin_id} has version {version}, and no update above"
+            raise _unproven(f"{said} {request.after_version} is shown")
+        return shown
+
+    while request.after_version < version:
+        for each in await session.read(attempt):
+            yield TwinUpdate.from_message(each)
+            request.after_version = each.version
+
+
+def _contiguous(
+    request: twin_service_pb2.GetHistoryRequest,
+    told: Updates,
+    proven: Mapping[bytes, ProvenTransaction],
+) -> list[twin_service_pb2.TwinUpdate]:
+    """As many updates as the page of proofs reaches, each proven or withheld."""
+    shown = list[twin_service_pb2.TwinUpdate]()
+    for version, each in enumerate(told, request.after_version + 1):
+        if (each.twin_id, each.version) != (request.twin_id, version):
+            raise _unproven(f"update {version} of {request.twin_id} is missing")
+        if not each.withheld and each.origin.transaction_id not in proven and shown:
+            # The page of proofs ended early, or it is hidden: the next page begins with it.
+            break
+        shown.append(proven_update(each, proven))
+    return shown
+
+
+async def watch(
+    session: Session,
+    reads: "VerifiedReads",
+    twin_ids: Sequence[str],
+    prefix: str,
+    after: Cursor | None,
+) -> AsyncGenerator[TwinUpdate, None]:
+    """Updates of some twins, or of all, in chain order, each proven."""
+
+    async def checked(
+        response: twin_service_pb2.WatchResponse, previous: Cursor
+    ) -> following.Updates:
+        updates, cursor = await following.unchecked(response, previous)
+        if not updates:
+            # With a cursor far ahead a node could make the stream of every other one silent.
+            certified = following.behind_block(reads.certified_height)
+            return (), max(previous, min(cursor, certified))
+        height = _height_of(updates, previous)
+        for each in updates:
+            asked = each.twin_id in twin_ids or each.twin_id.startswith(prefix or "\0")
+            if not asked and (twin_ids or prefix):
+                raise _unproven(f"it was not asked for {each.twin_id}")
+        indexes = {each.origin.cursor.index for each in updates}
+        question = proofs.block_transactions(height, indexes)
+        found = await reads.ask(question, min_height=height, now=False)
+        proven = transactions_of(found.claim)
+        return [proven_update(each, proven) for each in updates], following.behind_block(height)
+
+    begin = after or following.behind_block(await reads.height())
+    async for update in following.watch(session, twin_ids, prefix, begin, checked):
+        yield update
+
+
+def _height_of(told: Updates, place: Cursor) -> int:
+    """The block of updates that come together."""
+    cursors = [Cursor.from_message(each.origin.cursor) for each in told]
+    heights = {cursor.height for cursor in cursors}
+    if len(heights) != 1 or cursors != sorted(cursors) or cursors[0] <= place:
+        raise _unproven("the updates are not in order")
+    return heights.pop()
+
+
+def _unproven(detail: str) -> LedgerError:
+    return LedgerError(Code.ANSWER_UNPROVEN, detail)

@@ -1,0 +1,99 @@
+"""Submits in one call what is sent to a node at the same moment.
+
+Each transaction keeps tries and an answer of its own, as if it were sent by itself.
+"""
+
+import asyncio
+from collections.abc import Callable, Coroutine
+
+from twinledger.client.connection.failures import Ending, from_answer, from_message, is_unread
+from twinledger.client.connection.nodes import Node
+from twinledger.client.records.receipts import Wait
+from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, SignedTransaction
+from twinledger.client.sending.window import MESSAGE_TRANSACTIONS_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1 import ledger_service_pb2
+
+_Answer = asyncio.Future[ledger_service_pb2.SubmitResult]
+
+
+class _Batch:
+    """What one call carries. More may be added until it is sent."""
+
+    def __init__(self, node: Node, wait: Wait) -> None:
+        self._node = node
+        self._wait = wait
+        self._raws: list[bytes] = []
+        self._answers: list[_Answer] = []
+        self._size = 0
+        self._seconds = 0.0
+        self._sent = False
+
+    def has_room(self, raw: bytes) -> bool:
+        """Whether this can be added."""
+        return (
+            not self._sent
+            and len(self._raws) < MESSAGE_TRANSACTIONS_MAX
+            and self._size + len(raw) <= TRANSACTION_BYTES_MAX
+        )
+
+    def add(self, raw: bytes, seconds: float) -> _Answer:
+        """Adds a transaction. The call may take as long as the longest of those it carries."""
+        self._raws.append(raw)
+        self._answers.append(asyncio.get_running_loop().create_future())
+        self._size += len(raw)
+        self._seconds = max(self._seconds, seconds)
+        return self._answers[-1]
+
+    async def send(self) -> None:
+        """Sends it; each answer is given as soon as it comes."""
+        self._sent = True
+        request = ledger_service_pb2.SubmitStreamRequest(
+            transactions=self._raws, wait_for=self._wait.to_message()
+        )
+        failure = LedgerError(Code.CONNECTION_LOST, f"{self._node.address} hung up")
+        ending = Ending()
+        try:
+            call = ending.of(self._node.ledger.SubmitStream(iter([request]), timeout=self._seconds))
+            async for response in call:
+                for result in response.results:
+                    if result.sequence < len(self._answers):
+                        answer = self._answers[result.sequence]
+                        if not answer.done():
+                            answer.set_result(result)
+        except Exception as error:  # noqa: BLE001 - an answer may lead to anything
+            failure = from_answer(ending.instead_of(error), self._node.address)
+            if not is_unread(failure):
+                # The node may have taken some before it refused to go on.
+                failure = LedgerError(failure.code, failure.detail, failure.retry_after_us)
+        for answer in self._answers:
+            if not answer.done():
+                answer.set_exception(failure)
+
+
+class Batches:
+    """The calls of one pipeline."""
+
+    def __init__(self, wait: Wait, begin: Callable[[Coroutine[None, None, None]], None]) -> None:
+        """`wait` holds for all transactions; `begin` runs a call until the pipeline ends."""
+        self._wait = wait
+        self._begin = begin
+        self._newest: dict[Node, _Batch] = {}
+
+    async def submit(
+        self, node: Node, transaction: SignedTransaction, seconds: float
+    ) -> ledger_service_pb2.TransactionStatus:
+        """Returns where a transaction stands at `node`.
+
+        Raises:
+            LedgerError: the node refused it, or the call failed.
+        """
+        batch = self._newest.get(node)
+        if batch is None or not batch.has_room(transaction.raw):
+            batch = self._newest[node] = _Batch(node, self._wait)
+            # It begins in the next turn of the event loop: until then others may join.
+            self._begin(batch.send())
+        result = await batch.add(transaction.raw, seconds)
+        if result.WhichOneof("result") == "error":
+            raise from_message(result.error)
+        return result.status
