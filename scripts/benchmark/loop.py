@@ -48,8 +48,8 @@ from twinledger.ledger.access import Permission
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.roles import Role
-from twinledger.node.consensus_wire import encode
-from twinledger.node.proposer import FORWARD_BYTES
+from twinledger.node.ordering.proposer import FORWARD_BYTES
+from twinledger.node.peers.consensus_wire import encode
 from twinledger.v1 import ledger_service_pb2 as ledger_pb
 from twinledger.v1 import peer_service_pb2 as peer_pb
 from twinledger.v1 import twin_service_pb2 as twin_pb

@@ -31,7 +31,7 @@ from twinledger.ledger.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
-from twinledger.node.proving import ProvenSnapshot
+from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.builder import Builder
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.proofs.claims import Claim

@@ -28,9 +28,10 @@ from twinledger.credentials import transport_certificates as certificates
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.names import MemberName
-from twinledger.node import consensus_wire, peer_bounds
-from twinledger.node.node_records import NodeRecords
-from twinledger.node.node_signatures import NodeSignatures, sign_with
+from twinledger.node.peers import bounds as peer_bounds
+from twinledger.node.peers import consensus_wire
+from twinledger.node.peers.node_records import NodeRecords
+from twinledger.node.peers.vote_signatures import NodeSignatures, sign_with
 from twinledger.v1.peer_service_pb2 import ConsensusBatch, ExchangeRequest
 
 VOTERS: Final = (4, 7, 21)

@@ -11,8 +11,8 @@ from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import author_names
 from twinledger.node.main import run
-from twinledger.node.pool import Pending, Pool
-from twinledger.node.submission import Submission
+from twinledger.node.ordering.pool import Pending, Pool
+from twinledger.node.ordering.submission import Submission
 
 ALLOWED = "utility/"
 REFUSED = "sensors-1"

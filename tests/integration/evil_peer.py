@@ -37,9 +37,9 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.evidence import SignedHead
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.transaction import Signer, sign
-from twinledger.node import heads_wire
-from twinledger.node.node_signatures import sign_with
-from twinledger.node.transport import PROTOCOL_VERSION
+from twinledger.node.certifying import wire as heads_wire
+from twinledger.node.peers.transport import PROTOCOL_VERSION
+from twinledger.node.peers.vote_signatures import sign_with
 from twinledger.storage.snapshot_format import CHUNK_BYTES, Manifest, chunk_hash
 from twinledger.twins.state_keys import twin_key
 from twinledger.v1 import ledger_service_pb2

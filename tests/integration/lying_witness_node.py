@@ -7,8 +7,8 @@ from pathlib import Path
 from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.evidence import SignedHead
-from twinledger.node import heads_wire
-from twinledger.node.heads import Heads, Made
+from twinledger.node.certifying import wire as heads_wire
+from twinledger.node.certifying.heads import Heads, Made
 from twinledger.node.main import run
 
 honest = Heads._take_made

@@ -4,9 +4,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from twinledger.node.governor import Governor
 from twinledger.node.main import run
-from twinledger.node.replica import Replica
+from twinledger.node.ordering.governor import Governor
+from twinledger.node.ordering.replica import Replica
 
 
 def keep(*_: Any) -> None:

@@ -19,8 +19,8 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.values import to_wire
-from twinledger.node.services.intake import Intake
-from twinledger.node.services.methods import TRANSACTIONS
+from twinledger.node.calls.intake import Intake
+from twinledger.node.calls.methods import TRANSACTIONS
 from twinledger.v1 import (
     consortium_service_pb2,
     ledger_service_pb2,

@@ -17,7 +17,7 @@ from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
-from twinledger.node.services.methods import LISTS, TRANSACTIONS
+from twinledger.node.calls.methods import LISTS, TRANSACTIONS
 
 ROUNDS: Final = 8
 WRITES: Final = 40

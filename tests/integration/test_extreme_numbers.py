@@ -17,7 +17,7 @@ from tests.integration.test_fuzz import ANSWERED, PEER_METHODS, Target, right
 from tests.integration.test_strangers import METHODS
 from tests.unit.ledger.wire import create, relate, set_, update
 from twinledger.ledger.limits import Limits
-from twinledger.node.transport import PROTOCOL_VERSION
+from twinledger.node.peers.transport import PROTOCOL_VERSION
 
 _KINDS: Final = FieldDescriptor
 _U32, _U64 = (1, 2**32 - 2, 2**32 - 1), (1, 2**63 - 1, 2**63, 2**64 - 2, 2**64 - 1)

@@ -19,7 +19,7 @@ from tests.integration.test_connections import idle
 from tests.unit.ledger.wire import create, set_, update
 from twinledger.credentials.certificates import to_pem
 from twinledger.ledger.read_token import METADATA_KEY, make_token
-from twinledger.node.services.methods import TRANSACTIONS
+from twinledger.node.calls.methods import TRANSACTIONS
 from twinledger.v1 import ledger_service_pb2 as pb
 
 SETTINGS, HEADERS, DATA = 4, 1, 0

@@ -15,7 +15,7 @@ from twinledger.client.connection.failures import from_rpc
 from twinledger.credentials.channels import open_channel
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
-from twinledger.node.services.methods import TRANSACTIONS
+from twinledger.node.calls.methods import TRANSACTIONS
 
 REQUESTS: Final = 100
 """Of the largest size; the port has room for so many."""

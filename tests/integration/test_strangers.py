@@ -29,8 +29,8 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import METADATA_KEY, make_token
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
-from twinledger.node.services.methods import METHODS as LINES
-from twinledger.node.services.methods import Audience
+from twinledger.node.calls.methods import METHODS as LINES
+from twinledger.node.calls.methods import Audience
 from twinledger.v1 import ledger_service_pb2, peer_service_pb2, twin_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.operation_pb2 import Operation, RotateKey

@@ -52,15 +52,15 @@ from twinledger.ledger.access import Permission
 from twinledger.ledger.errors import LedgerError
 from twinledger.maintenance import certificate_rotation as key_rotation
 from twinledger.maintenance import signing_key_rotation
-from twinledger.node import preparation
+from twinledger.node.calls.rates import Rates
+from twinledger.node.calls.shares import Shares
 from twinledger.node.clock import WRONG_US
-from twinledger.node.clock_watch import clock_warnings
 from twinledger.node.configuration import load
-from twinledger.node.leader_watch import LeaderWatch
-from twinledger.node.pool import Pool
+from twinledger.node.monitoring.clock_watch import clock_warnings
+from twinledger.node.monitoring.leader_watch import LeaderWatch
+from twinledger.node.ordering import preparation
+from twinledger.node.ordering.pool import Pool
 from twinledger.node.running import Node
-from twinledger.node.services.rates import Rates
-from twinledger.node.services.shares import Shares
 from twinledger.proofs import standing, verify
 from twinledger.storage import DataFolder
 

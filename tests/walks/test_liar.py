@@ -26,11 +26,11 @@ from twinledger.consensus.messages import (
     StaleTerm,
 )
 from twinledger.ledger.operations import Role
-from twinledger.node.heads import Heads
-from twinledger.node.replica import Replica
+from twinledger.node.certifying.heads import Heads
+from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.submission import Expired, Submission
+from twinledger.node.peers.transport import Transport
 from twinledger.node.services.outcomes import Outcomes
-from twinledger.node.submission import Expired, Submission
-from twinledger.node.transport import Transport
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

@@ -29,7 +29,7 @@ from tests.walks.virtual_time import ON, Machine
 from twinledger.credentials import diagnosis
 from twinledger.credentials.certificates import host_names, to_der
 from twinledger.credentials.diagnosis import Seen
-from twinledger.node import connections, ports
+from twinledger.node.listening import connections, ports
 
 DELAY_S: Final = 0.002
 _NOT_CONNECTED: Final = "failed to connect to all addresses; last error: UNKNOWN: "

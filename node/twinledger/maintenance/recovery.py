@@ -41,7 +41,7 @@ from twinledger.ledger.checkpoint import head_of, origin_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import MemberName
-from twinledger.node.proving import ProvenSnapshot
+from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.builder import Builder
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.storage import DataFolder, Stores

@@ -14,35 +14,35 @@ from twinledger.consortium.nodes import Node, witness_name
 from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.execution.results import Parent
 from twinledger.ledger.checkpoint import epoch_of
-from twinledger.node.applier import Applier
-from twinledger.node.clock_alarm import ClockAlarm
-from twinledger.node.dialling import Dialling
-from twinledger.node.disk_watch import DiskWatch
-from twinledger.node.duties import Duties
-from twinledger.node.feed import Feed
+from twinledger.node.calls.readers import THREADS as READERS
+from twinledger.node.calls.readers import Readers, check_read
+from twinledger.node.certifying.asking import HeadAsking
+from twinledger.node.certifying.divergence import Autopsy
+from twinledger.node.certifying.heads import Heads
+from twinledger.node.certifying.start import note_changes, opening_height, restore_keeper
 from twinledger.node.foundation import Foundation, opened_nodes, opening_term
-from twinledger.node.governor import Governor, Judge
-from twinledger.node.heads import Heads
-from twinledger.node.heads_asking import HeadAsking
-from twinledger.node.heads_autopsy import Autopsy
-from twinledger.node.heads_start import note_changes, opening_height, restore_keeper
-from twinledger.node.leader_watch import LeaderWatch
-from twinledger.node.node_records import usable_certificates
-from twinledger.node.node_signatures import NodeSignatures
-from twinledger.node.order_alarm import OrderAlarm
-from twinledger.node.pool import Pool
-from twinledger.node.preparation import Preparation
-from twinledger.node.proposer import Proposer
-from twinledger.node.reads import ReadHeights
-from twinledger.node.replica import Replica
-from twinledger.node.services.readers import THREADS as READERS
-from twinledger.node.services.readers import Readers, check_read
-from twinledger.node.shutting_out import ShuttingOut
-from twinledger.node.snapshot_fetching import SnapshotFetching
-from twinledger.node.snapshot_taking import SnapshotTaking
-from twinledger.node.submission import Submission
-from twinledger.node.transport import Peer, Transport
-from twinledger.node.watchers import Watchers
+from twinledger.node.monitoring.clock_alarm import ClockAlarm
+from twinledger.node.monitoring.disk_watch import DiskWatch
+from twinledger.node.monitoring.duties import Duties
+from twinledger.node.monitoring.leader_watch import LeaderWatch
+from twinledger.node.monitoring.order_alarm import OrderAlarm
+from twinledger.node.monitoring.shutting_out import ShuttingOut
+from twinledger.node.ordering.applier import Applier
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.governor import Governor, Judge
+from twinledger.node.ordering.pool import Pool
+from twinledger.node.ordering.preparation import Preparation
+from twinledger.node.ordering.proposer import Proposer
+from twinledger.node.ordering.reads import ReadHeights
+from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.submission import Submission
+from twinledger.node.peers.dialling import Dialling
+from twinledger.node.peers.node_records import usable_certificates
+from twinledger.node.peers.transport import Peer, Transport
+from twinledger.node.peers.vote_signatures import NodeSignatures
+from twinledger.node.services.watchers import Watchers
+from twinledger.node.snapshots.fetching import SnapshotFetching
+from twinledger.node.snapshots.taking import SnapshotTaking
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,10 +19,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
-from twinledger.node import shutting_out
 from twinledger.node.configuration import Configuration
-from twinledger.node.node_records import NodeRecords
-from twinledger.node.transport import PROTOCOL_VERSION
+from twinledger.node.monitoring import shutting_out
+from twinledger.node.peers.node_records import NodeRecords
+from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import HeadClaim
 from twinledger.storage import DataFolder, PeerMemory, Shown, Stores

@@ -18,12 +18,12 @@ from twinledger.credentials.profile import Profile
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.assembly import Parts, assemble, diallings
-from twinledger.node.clock_watch import ClockWatch
 from twinledger.node.configuration import Configuration
 from twinledger.node.foundation import Foundation
+from twinledger.node.monitoring.clock_watch import ClockWatch
+from twinledger.node.monitoring.validity import ValidityWatch
 from twinledger.node.serving import Ports
 from twinledger.node.tiles.answers import Tiles
-from twinledger.node.validity import ValidityWatch
 from twinledger.storage import DataFolder, OutOfFiles
 
 _HOUSEKEEPING_S: Final = 0.2

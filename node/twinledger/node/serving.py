@@ -19,25 +19,25 @@ from twinledger.consortium.rules import MEMBERS_MAX
 from twinledger.consortium.storing import find_endorsement, removed_members
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.assembly import Parts
-from twinledger.node.backing_up import BackingUp
+from twinledger.node.calls.authentication import Door
+from twinledger.node.calls.handlers import UNREAD_BYTES, certificate, nothing, service_handler
+from twinledger.node.calls.intake import MAX_OPEN_CALLS, Intake
+from twinledger.node.calls.methods import ENTRIES, TRANSACTIONS
 from twinledger.node.clock import Clock
-from twinledger.node.connections import ConnectionWatch, Port
 from twinledger.node.foundation import Foundation
+from twinledger.node.listening.connections import ConnectionWatch, Port
+from twinledger.node.listening.ports import ServedPort, Tls, new_server
 from twinledger.node.open_files import shares_of
-from twinledger.node.ports import ServedPort, Tls, new_server
-from twinledger.node.proving import Proving
 from twinledger.node.services.consortium_service import ConsortiumService
-from twinledger.node.services.door import Door
-from twinledger.node.services.handlers import UNREAD_BYTES, certificate, nothing, service_handler
 from twinledger.node.services.health_service import HealthService
-from twinledger.node.services.intake import MAX_OPEN_CALLS, Intake
 from twinledger.node.services.ledger_service import LedgerService
-from twinledger.node.services.methods import ENTRIES, TRANSACTIONS
 from twinledger.node.services.operator_service import OperatorService
 from twinledger.node.services.peer_service import PeerService
 from twinledger.node.services.proof_answers import ProofAnswers
+from twinledger.node.services.proving import Proving
 from twinledger.node.services.twin_service import TwinService
-from twinledger.node.updates import Updates
+from twinledger.node.services.updates import Updates
+from twinledger.node.snapshots.backup import BackingUp
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.v1 import (
     consortium_service_pb2,

@@ -28,9 +28,9 @@ from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
-from twinledger.node import heads_wire
-from twinledger.node.consensus_wire import encode
-from twinledger.node.node_signatures import sign_with
+from twinledger.node.certifying import wire as heads_wire
+from twinledger.node.peers.consensus_wire import encode
+from twinledger.node.peers.vote_signatures import sign_with
 from twinledger.v1.peer_service_pb2 import (
     ConsensusBatch,
     CosignatureBatch,

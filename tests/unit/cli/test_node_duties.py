@@ -7,7 +7,7 @@ import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode, Refusal
-from twinledger.node.shutting_out import read
+from twinledger.node.monitoring.shutting_out import read
 
 
 def test_leadership_is_handed_to_whom_the_command_names(talk: Run, node: FakeNode) -> None:

@@ -11,7 +11,7 @@ from typing import Any
 
 from tests.unit.consortium.heads.world import Honest, header, key_of, name_of, witnesses
 from twinledger.consensus import NodeId
-from twinledger.node.heads import Heads
+from twinledger.node.certifying.heads import Heads
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
 

@@ -25,12 +25,12 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.clock import machine_us
-from twinledger.node.dialling import Dialling
-from twinledger.node.feed import Feed
-from twinledger.node.pool import Pool
-from twinledger.node.proposer import Proposer
-from twinledger.node.replica import Replica
-from twinledger.node.transport import Peer, Transport
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.pool import Pool
+from twinledger.node.ordering.proposer import Proposer
+from twinledger.node.ordering.replica import Replica
+from twinledger.node.peers.dialling import Dialling
+from twinledger.node.peers.transport import Peer, Transport
 from twinledger.node.turns import Account
 from twinledger.simulation.signing import SimulatedSignatures
 from twinledger.v1.peer_service_pb2 import ClockSignal, PeerHello

@@ -4,8 +4,8 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 from typing import Any
 
-from twinledger.node.services.intake import Sender
-from twinledger.node.services.readers import THREADS, Readers
+from twinledger.node.calls.intake import Sender
+from twinledger.node.calls.readers import THREADS, Readers
 
 
 def new_readers() -> Readers:

@@ -14,8 +14,8 @@ from twinledger.execution.results import Parent
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.operations import CreateTwin
 from twinledger.ledger.receipt import Event
-from twinledger.node.applier import Applier
-from twinledger.node.preparation import Preparation
+from twinledger.node.ordering.applier import Applier
+from twinledger.node.ordering.preparation import Preparation
 from twinledger.twins.operations import TWIN_OPERATIONS
 
 

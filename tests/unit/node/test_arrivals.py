@@ -1,6 +1,6 @@
 """It is known when entries came, however many a leader leaves uncommitted."""
 
-from twinledger.node.arrivals import Arrivals
+from twinledger.node.ordering.arrivals import Arrivals
 
 SECOND_US = 1_000_000
 

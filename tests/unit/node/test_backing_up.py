@@ -14,7 +14,7 @@ from twinledger.consensus import Index, NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.live_backup import Taking
-from twinledger.node.backing_up import MAX_BACKUPS, BackingUp
+from twinledger.node.snapshots.backup import MAX_BACKUPS, BackingUp
 from twinledger.storage.backup import restore_backup, write_backup
 from twinledger.storage.backup_folder import BackupFolder
 from twinledger.storage.set_certificates import read_certificates

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from twinledger.node.barring import FIRST_S, LAST_S, Barring, keep_out
+from twinledger.node.listening.barring import FIRST_S, LAST_S, Barring, keep_out
 
 ONE, OTHER = ("peers", b"\x0a\0\0\1"), ("peers", b"\x0a\0\0\2")
 

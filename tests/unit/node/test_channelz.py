@@ -9,8 +9,8 @@ from tests.unit.client.looped import looped, until
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import Credential
 from twinledger.devnet.creation import HOST, free_ports
-from twinledger.node.channelz import certificates_of
-from twinledger.node.ports import Tls, listen, new_server
+from twinledger.node.listening.channelz import certificates_of
+from twinledger.node.listening.ports import Tls, listen, new_server
 
 
 async def dial(number: int, own: Credential, folder: Path) -> tuple[str, asyncio.StreamWriter]:

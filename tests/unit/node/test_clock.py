@@ -7,7 +7,7 @@ import pytest
 
 from twinledger.consensus import NodeId
 from twinledger.node.clock import Clock
-from twinledger.node.clock_watch import ClockWatch, clock_warnings
+from twinledger.node.monitoring.clock_watch import ClockWatch, clock_warnings
 from twinledger.v1.peer_service_pb2 import ClockSignal
 
 START_US = 1_800_000_000_000_000

@@ -1,6 +1,6 @@
 """A leader that dates its blocks back is noticed, and nobody who only catches up is alarmed."""
 
-from twinledger.node.clock_alarm import ClockAlarm
+from twinledger.node.monitoring.clock_alarm import ClockAlarm
 
 LED = (1, "leader")
 DAY, HOUR, MAX_LAG = 86_400, 3_600, 10

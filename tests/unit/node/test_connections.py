@@ -13,9 +13,9 @@ import pytest
 
 from tests.unit.client.looped import looped, until
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node import connections as connections_module
-from twinledger.node.barring import FIRST_S
-from twinledger.node.connections import (
+from twinledger.node.listening import connections as connections_module
+from twinledger.node.listening.barring import FIRST_S
+from twinledger.node.listening.connections import (
     EXTRA_BYTES,
     Connection,
     ConnectionWatch,

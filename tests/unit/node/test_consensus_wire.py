@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from twinledger import consensus
-from twinledger.node import consensus_wire
-from twinledger.node.services.methods import METHODS
+from twinledger.node.calls.methods import METHODS
+from twinledger.node.peers import consensus_wire
 from twinledger.v1.peer_service_pb2 import ConsensusBatch, ConsensusMessage, ExchangeRequest
 
 # Numbers and names stand here without their NewTypes, which the wire does not know either.

@@ -15,10 +15,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.operations import Role
 from twinledger.ledger.read_token import METADATA_KEY, make_token
+from twinledger.node.calls.authentication import Caller, Door
+from twinledger.node.calls.methods import Audience
+from twinledger.node.calls.rates import Rates
 from twinledger.node.clock import Clock
-from twinledger.node.services.door import Caller, Door
-from twinledger.node.services.methods import Audience
-from twinledger.node.services.rates import Rates
 
 METHOD = "/twinledger.v1.TwinService/GetTwin"
 NAME = IdentityName("utility/eve")

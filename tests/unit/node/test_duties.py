@@ -10,7 +10,7 @@ from tests.unit.node.led import BEFORE, ME, Led
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.duties import Duties
+from twinledger.node.monitoring.duties import Duties
 
 WAITING = TransactionId(b"waits".ljust(32, b"\0"))
 

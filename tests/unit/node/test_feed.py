@@ -7,7 +7,7 @@ import pytest
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.feed import Feed
+from twinledger.node.ordering.feed import Feed
 
 ID = TransactionId(bytes(32))
 

@@ -19,11 +19,11 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.node.reading import new_readers
 from twinledger.ledger.codes import Code
 from twinledger.ledger.errors import LedgerError
-from twinledger.node.services import handlers
-from twinledger.node.services.handlers import Entrance, LetIn, abort, network_of, service_handler
-from twinledger.node.services.intake import Intake, Sender
-from twinledger.node.services.methods import FIELDS, Audience, Method
-from twinledger.node.services.readers import Readers
+from twinledger.node.calls import handlers
+from twinledger.node.calls.handlers import Entrance, LetIn, abort, network_of, service_handler
+from twinledger.node.calls.intake import Intake, Sender
+from twinledger.node.calls.methods import FIELDS, Audience, Method
+from twinledger.node.calls.readers import Readers
 from twinledger.storage import OutOfFiles
 
 SOFT_LIMIT_BYTES = 8192

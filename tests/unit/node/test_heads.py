@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from tests.unit.client.looped import looped
-from twinledger.node.heads import Heads
+from twinledger.node.certifying.heads import Heads
 
 
 class Silent:

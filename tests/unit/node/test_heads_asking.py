@@ -11,10 +11,10 @@ from typing import cast
 from tests.unit.consortium.heads.world import ORIGIN, Branch, Honest, signed, witnesses
 from twinledger.consortium.witnesses import certify
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.heads_asking import HeadAsking
-from twinledger.node.peer_bounds import CERTIFICATES_MAX
+from twinledger.node.certifying.asking import HeadAsking
+from twinledger.node.peers.bounds import CERTIFICATES_MAX
+from twinledger.node.peers.transport import Transport
 from twinledger.node.services.proof_answers import ProofAnswers
-from twinledger.node.transport import Transport
 from twinledger.storage import ChainStore, HeadBook
 from twinledger.v1.peer_service_pb2 import (
     GetCertificatesRequest,

@@ -8,7 +8,7 @@ from tests.unit.client.looped import looped, until
 from tests.unit.consortium.heads.world import Branch, name_of, signed, witnesses
 from tests.unit.node.heads_network import Network, node_id
 from tests.walks.virtual_time import virtual_time
-from twinledger.node import heads_wire
+from twinledger.node.certifying import wire as heads_wire
 from twinledger.v1.peer_service_pb2 import CosignatureBatch
 
 MANY, LIAR = 13, 12

@@ -1,7 +1,7 @@
 """Signed heads between nodes: what was sent is read."""
 
 from tests.unit.consortium.heads.world import ORIGIN, Branch, signed
-from twinledger.node import heads_wire
+from twinledger.node.certifying import wire as heads_wire
 from twinledger.v1.peer_service_pb2 import CosignatureBatch
 
 HEADS = [signed(number, Branch("a").head(7 + number), 1000 + number) for number in range(3)]

@@ -11,13 +11,13 @@ import pytest
 from tests.unit.node.led import BEFORE, ME, Led
 from twinledger.consensus import Configuration, Heartbeat, Index, NodeId, Term
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.clock_alarm import ClockAlarm
-from twinledger.node.leader_calls import LeaderCalls, enough
-from twinledger.node.leader_watch import LeaderWatch
-from twinledger.node.order_alarm import OrderAlarm
-from twinledger.node.pool import Pending
-from twinledger.node.repeat_alarm import RepeatAlarm
-from twinledger.node.replica import Withheld
+from twinledger.node.monitoring.clock_alarm import ClockAlarm
+from twinledger.node.monitoring.leader_calls import LeaderCalls, enough
+from twinledger.node.monitoring.leader_watch import LeaderWatch
+from twinledger.node.monitoring.order_alarm import OrderAlarm
+from twinledger.node.monitoring.repeat_alarm import RepeatAlarm
+from twinledger.node.ordering.pool import Pending
+from twinledger.node.ordering.replica import Withheld
 from twinledger.node.turns import Account
 from twinledger.v1.peer_service_pb2 import LeadershipCall
 

@@ -14,7 +14,7 @@ from twinledger.credentials.channels import Credential
 from twinledger.credentials.profile import Profile, TrustedNode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.node.node_records import NodeRecords
+from twinledger.node.peers.node_records import NodeRecords
 
 ME, PEER, OTHER = NodeId("me-1"), NodeId("peer-1"), NodeId("other-1")
 NEWER = NodeId("newer-1")

@@ -7,8 +7,8 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.names import MemberName
-from twinledger.node.node_records import NodeRecords
-from twinledger.node.node_signatures import SIGNATURE_BYTES_MAX, NodeSignatures, sign_with
+from twinledger.node.peers.node_records import NodeRecords
+from twinledger.node.peers.vote_signatures import SIGNATURE_BYTES_MAX, NodeSignatures, sign_with
 
 A, B = NodeId("pump-1"), NodeId("water-works-2")
 CHAIN, STATEMENT = b"chain", b"a vote"

@@ -8,7 +8,7 @@ import pytest
 
 from tests.unit.client.looped import looped, until
 from tests.unit.node.reading import a_caller, new_readers
-from twinledger.node.feed import Feed
+from twinledger.node.ordering.feed import Feed
 from twinledger.node.services import ledger_service
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.v1 import ledger_service_pb2 as pb

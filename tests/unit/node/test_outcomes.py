@@ -17,10 +17,10 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.feed import Feed
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.submission import Submission, settled
 from twinledger.node.pieces import PIECE
 from twinledger.node.services.outcomes import Outcomes
-from twinledger.node.submission import Submission, settled
 from twinledger.node.turns import Account
 from twinledger.storage.chain_reader import ChainReader
 from twinledger.storage.chain_records import Location

@@ -10,8 +10,8 @@ from google.protobuf.message_factory import GetMessageClass
 
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.errors import Code
-from twinledger.node import peer_bounds
-from twinledger.node.peer_bounds import BOUNDS, check, read_answer
+from twinledger.node.peers import bounds as peer_bounds
+from twinledger.node.peers.bounds import BOUNDS, check, read_answer
 from twinledger.v1 import peer_service_pb2 as pb
 from twinledger.v1.ledger_service_pb2 import Error
 

@@ -17,12 +17,12 @@ from twinledger.consensus import HeartbeatResponse, Message, NodeId, ReadRequest
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.node.dialling import Dialling
-from twinledger.node.node_records import NodeRecords
+from twinledger.node.calls.shares import BURST_S, SHARE, Shares
+from twinledger.node.peers.dialling import Dialling
+from twinledger.node.peers.node_records import NodeRecords
+from twinledger.node.peers.transport import Peer, Transport
 from twinledger.node.services import peer_service
 from twinledger.node.services.peer_service import FETCHES_MAX, PeerService
-from twinledger.node.services.shares import BURST_S, SHARE, Shares
-from twinledger.node.transport import Peer, Transport
 from twinledger.v1 import peer_service_pb2 as pb
 
 PEER, OTHER = NodeId("peer-1"), NodeId("other-1")

@@ -8,7 +8,7 @@ import pytest
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.pool import WORK_MAX, Pool
+from twinledger.node.ordering.pool import WORK_MAX, Pool
 from twinledger.node.turns import Account
 
 DEVICE = Account("maker", "maker/device")

@@ -22,9 +22,9 @@ from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import Credential, open_channel
 from twinledger.devnet.creation import HOST, free_ports
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node import ports
-from twinledger.node.connections import Port, listening_sockets
-from twinledger.node.ports import SERVERS_MAX, ServedPort, Tls, new_server
+from twinledger.node.listening import ports
+from twinledger.node.listening.connections import Port, listening_sockets
+from twinledger.node.listening.ports import SERVERS_MAX, ServedPort, Tls, new_server
 
 CONNECTIONS = 20_000
 AT_ONCE = 16
@@ -35,8 +35,8 @@ from functools import partial
 from tests.transport_keys import credential
 from twinledger.credentials.certificates import to_pem
 from twinledger.node import ports
-from twinledger.node.connections import Port
-from twinledger.node.ports import ServedPort, Tls, new_server
+from twinledger.node.listening.connections import Port
+from twinledger.node.listening.ports import ServedPort, Tls, new_server
 
 ports.SETTLE_S = 0
 
@@ -60,7 +60,7 @@ asyncio.run(serve({address!r}))
 
 DEAF_SERVER = """
 import asyncio, grpc
-from twinledger.node.ports import listen, new_server
+from twinledger.node.listening.ports import listen, new_server
 
 async def listen_to_nothing(requests, context):
     await asyncio.Event().wait()

@@ -16,16 +16,16 @@ from tests.unit.ledger.wire import set_, update
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import Limits
-from twinledger.node import preparation
-from twinledger.node.preparation import (
+from twinledger.node.ordering import preparation
+from twinledger.node.ordering.preparation import (
     CHUNK,
     MAX_INLINE,
     MAX_INLINE_BYTES,
     READ_FACTOR,
     Preparation,
 )
+from twinledger.node.ordering.submission import Submission
 from twinledger.node.services.outcomes import Outcomes
-from twinledger.node.submission import Submission
 from twinledger.node.turns import Account
 
 CALLER = Account("a", "a/device")

@@ -10,7 +10,7 @@ from tests.unit.client.looped import looped, until
 from tests.unit.node.led import BEFORE, Led
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node import proposer
+from twinledger.node.ordering import proposer
 from twinledger.v1.ledger_service_pb2 import Error
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
 

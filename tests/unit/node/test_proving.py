@@ -31,11 +31,11 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.operations import Role
 from twinledger.ledger.state_proof import End, StateProof
 from twinledger.ledger.transaction import Signer, parse
+from twinledger.node.calls.authentication import Caller, Door
+from twinledger.node.calls.methods import Audience
+from twinledger.node.certifying.heads import Heads
 from twinledger.node.clock import Clock
-from twinledger.node.heads import Heads
-from twinledger.node.proving import Proving
-from twinledger.node.services.door import Caller, Door
-from twinledger.node.services.methods import Audience
+from twinledger.node.services.proving import Proving
 from twinledger.proofs import light
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.change_paths import ChangePaths

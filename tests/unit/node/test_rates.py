@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import IdentityName
-from twinledger.node.services import rates
-from twinledger.node.services.rates import Rates
+from twinledger.node.calls import rates
+from twinledger.node.calls.rates import Rates
 
 PUMP, TANK = IdentityName("utility/pump"), IdentityName("utility/tank")
 

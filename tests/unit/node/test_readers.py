@@ -14,8 +14,8 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.node.reading import new_readers, sender
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.node.services import readers
-from twinledger.node.services.readers import THREADS, ReadEnded, check_read
+from twinledger.node.calls import readers
+from twinledger.node.calls.readers import THREADS, ReadEnded, check_read
 from twinledger.storage import ChainProofs
 
 

@@ -8,7 +8,7 @@ from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Index, ReadsFull
 from twinledger.ledger.errors import Code
-from twinledger.node.reads import ReadHeights
+from twinledger.node.ordering.reads import ReadHeights
 
 
 @looped

@@ -31,8 +31,8 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.keys import SigningKey
 from twinledger.maintenance.recovery import Survivor, begin_folder, survivor
 from twinledger.maintenance.recovery_files import check_unused, make_draft
-from twinledger.node.governor import Judge
-from twinledger.node.snapshot_certifying import CertifiedHeads
+from twinledger.node.ordering.governor import Judge
+from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.storage import ChainProofs, DataFolder
 from twinledger.storage.folder_record import decode_boot
 

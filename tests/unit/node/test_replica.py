@@ -29,8 +29,8 @@ from twinledger.consensus import (
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import Limits
 from twinledger.node.clock import machine_us
-from twinledger.node.replica import Replica, Withheld
-from twinledger.node.transport import Peer, Transport
+from twinledger.node.ordering.replica import Replica, Withheld
+from twinledger.node.peers.transport import Peer, Transport
 from twinledger.simulation.signing import SimulatedSignatures
 from twinledger.v1.peer_service_pb2 import PeerHello
 

@@ -15,12 +15,12 @@ from twinledger.consensus import NodeId
 from twinledger.consensus.settings import Settings
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import RANGES
-from twinledger.node.dialling import Dialling
-from twinledger.node.peer_bounds import COSIGNATURES_MAX
-from twinledger.node.services.handlers import RequestType
+from twinledger.node.calls.handlers import RequestType
+from twinledger.node.message_parts import PARTS_MAX, UNCOUNTED_BYTES
+from twinledger.node.peers.bounds import COSIGNATURES_MAX
+from twinledger.node.peers.dialling import Dialling
+from twinledger.node.peers.transport import MAX_QUEUED_MESSAGES, Peer
 from twinledger.node.services.ledger_service import MAX_BATCH
-from twinledger.node.services.parts import PARTS_MAX, UNCOUNTED_BYTES
-from twinledger.node.transport import MAX_QUEUED_MESSAGES, Peer
 from twinledger.v1 import (
     consortium_service_pb2,
     ledger_service_pb2,

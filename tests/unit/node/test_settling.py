@@ -11,9 +11,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.transaction import assemble, parse
 from twinledger.ledger.wire import read_message
-from twinledger.node.feed import Feed
-from twinledger.node.pool import Pool
-from twinledger.node.submission import Expired, Outcome, Settled, Submission
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.pool import Pool
+from twinledger.node.ordering.submission import Expired, Outcome, Settled, Submission
 from twinledger.node.turns import Account
 from twinledger.v1.transaction_pb2 import SignedTransaction
 

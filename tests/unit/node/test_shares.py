@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.client.looped import looped
 from twinledger.consensus import NodeId
-from twinledger.node.services.shares import BURST_S, SHARE, Shares
+from twinledger.node.calls.shares import BURST_S, SHARE, Shares
 
 BUSY, QUIET = NodeId("busy-1"), NodeId("quiet-1")
 

@@ -15,8 +15,8 @@ from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import MemberName
-from twinledger.node.node_records import NodeRecords
-from twinledger.node.shutting_out import ShuttingOut, change, read
+from twinledger.node.monitoring.shutting_out import ShuttingOut, change, read
+from twinledger.node.peers.node_records import NodeRecords
 
 MINE, THEIRS = MemberName("mine"), MemberName("theirs")
 

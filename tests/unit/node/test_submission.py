@@ -19,8 +19,8 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.transaction import Signer, parse, sign
-from twinledger.node.preparation import Preparation
-from twinledger.node.submission import Expired, Submission, Waiting
+from twinledger.node.ordering.preparation import Preparation
+from twinledger.node.ordering.submission import Expired, Submission, Waiting
 from twinledger.node.turns import Account
 
 CALLER = Account("a", "a/device")

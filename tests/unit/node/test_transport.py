@@ -19,8 +19,8 @@ from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Index, NodeId, ReadResponse, Term
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.clock import Clock
-from twinledger.node.dialling import Dialling, Way
-from twinledger.node.transport import MAX_QUEUED_BYTES, Peer, Transport
+from twinledger.node.peers.dialling import Dialling, Way
+from twinledger.node.peers.transport import MAX_QUEUED_BYTES, Peer, Transport
 from twinledger.storage import StorageFailure
 from twinledger.v1 import peer_service_pb2 as pb
 from twinledger.v1.peer_service_pb2_grpc import (

@@ -6,7 +6,7 @@ import pytest
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.node.validity import ValidityWatch, warning
+from twinledger.node.monitoring.validity import ValidityWatch, warning
 
 DAY_US = 86_400_000_000
 END_US = 1_000 * DAY_US

@@ -9,7 +9,7 @@ import pytest
 from tests.unit.client.looped import looped
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.errors import Code
-from twinledger.node.watchers import Watchers
+from twinledger.node.services.watchers import Watchers
 
 
 @pytest.mark.parametrize(

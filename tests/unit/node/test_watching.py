@@ -17,11 +17,11 @@ from tests.unit.node.reading import new_readers, sender
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
-from twinledger.node import updates
-from twinledger.node.feed import Feed
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.services import updates
 from twinledger.node.services.twin_service import TwinService
-from twinledger.node.updates import WHOLE_BLOCK, Updates, updates_of
-from twinledger.node.watchers import Watchers
+from twinledger.node.services.updates import WHOLE_BLOCK, Updates, updates_of
+from twinledger.node.services.watchers import Watchers
 from twinledger.v1 import twin_service_pb2 as pb
 
 AUDITOR: Any = SimpleNamespace(

@@ -15,8 +15,8 @@ from twinledger.ledger.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
-from twinledger.node import snapshot_certifying
-from twinledger.node.snapshot_certifying import CertifiedHeads
+from twinledger.node.snapshots import certifying as snapshot_certifying
+from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.storage import ChainProofs
 from twinledger.storage.snapshot_files import SnapshotFiles
 from twinledger.v1.peer_service_pb2 import GetCertificatesResponse, PeerHello

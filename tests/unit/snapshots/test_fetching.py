@@ -15,8 +15,8 @@ from tests.unit.snapshots.test_files import PAIRS
 from tests.unit.snapshots.test_install import MANIFEST, written
 from twinledger.consensus import Configuration, NodeId, SnapshotToInstall
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node import snapshot_fetching
-from twinledger.node.snapshot_fetching import _PAUSE_FULL_S, SnapshotFetching, _Patience
+from twinledger.node.snapshots import fetching as snapshot_fetching
+from twinledger.node.snapshots.fetching import _PAUSE_FULL_S, SnapshotFetching, _Patience
 from twinledger.storage.snapshot_files import SnapshotFolder
 from twinledger.storage.snapshot_format import Pair
 from twinledger.storage.snapshot_offer import described

@@ -17,8 +17,8 @@ from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import TwinId
-from twinledger.node.proving import ProvenSnapshot
-from twinledger.node.snapshot_certifying import CertifiedHeads
+from twinledger.node.services.proving import ProvenSnapshot
+from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.proofs.builder import Builder
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.proofs.verify import verify

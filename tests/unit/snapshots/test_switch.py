@@ -14,7 +14,7 @@ from tests.unit.client.looped import looped
 from tests.unit.snapshots.test_install import flip, remade
 from twinledger.consensus import HardState, Index, Persist, Term
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.snapshot_fetching import SnapshotFetching
+from twinledger.node.snapshots.fetching import SnapshotFetching
 from twinledger.storage import DataFolder, snapshot_switch
 from twinledger.storage.chain_records import receipts_key
 from twinledger.storage.log_records import Position

@@ -19,13 +19,13 @@ from tests.unit.node.test_backing_up import backing_up
 from twinledger.consensus import Index, NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.node.feed import Feed
-from twinledger.node.node_records import NodeRecords
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.peers.node_records import NodeRecords
+from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.peer_service import PeerService
-from twinledger.node.snapshot_taking import SnapshotTaking
-from twinledger.node.transport import PROTOCOL_VERSION
-from twinledger.node.updates import Updates
+from twinledger.node.services.updates import Updates
+from twinledger.node.snapshots.taking import SnapshotTaking
 from twinledger.storage import ChainProofs
 from twinledger.storage.snapshot_content import remembered
 from twinledger.storage.snapshot_files import SnapshotFolder
@@ -217,7 +217,7 @@ def test_what_may_be_forgotten_is_found_out_beside_the_event_loop_and_seldom(
         asked.append(threading.current_thread())
         return remembered(*arguments)
 
-    monkeypatch.setattr("twinledger.node.snapshot_taking.remembered", noted)
+    monkeypatch.setattr("twinledger.node.snapshots.taking.remembered", noted)
     work = taking(chain, keep_blocks=1)
     for _ in range(3):
         chain.grow(1)

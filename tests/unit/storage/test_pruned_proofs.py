@@ -16,7 +16,7 @@ from twinledger.ledger.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
-from twinledger.node.proving import Proving
+from twinledger.node.services.proving import Proving
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.proofs.verify import verify
 from twinledger.storage import ChainProofs

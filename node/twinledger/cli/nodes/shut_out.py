@@ -97,7 +97,7 @@ async def _ask_others(operated: Operated) -> dict[str, Sequence[str] | None]:
 def _write(config: Path | None, member: str, *, undo: bool) -> tuple[str, ShutOut]:
     """Change the file that the node follows."""
     settings = load_part("twinledger.node.configuration", "node").load(config)
-    part = load_part("twinledger.node.shutting_out", "node")
+    part = load_part("twinledger.node.monitoring.shutting_out", "node")
     with failures_told():
         members = part.change(settings.node.data_dir, member, undo=undo)
     return settings.node.id, ShutOut(tuple(sorted(members)), ())

@@ -8,17 +8,17 @@ from typing import Final
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.feed import Feed
-from twinledger.node.heads import Heads
+from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.readers import Readers, serialized
+from twinledger.node.certifying.heads import Heads
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.reads import ReadHeights
+from twinledger.node.ordering.submission import Outcome, Standing, Submission, settled
 from twinledger.node.pieces import in_pieces
-from twinledger.node.proving import Proving
-from twinledger.node.reads import ReadHeights
-from twinledger.node.services.door import Caller
 from twinledger.node.services.evidence_answers import evidence_response
 from twinledger.node.services.outcomes import Outcomes
-from twinledger.node.services.readers import Readers, serialized
+from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, error_message, status_message
-from twinledger.node.submission import Outcome, Standing, Submission, settled
 from twinledger.node.turns import Account
 from twinledger.storage import ChainStore
 from twinledger.storage.chain_records import Location

@@ -9,20 +9,21 @@ from typing import Final
 from twinledger.consensus import NodeId, Role
 from twinledger.consortium.governed import agreed_nodes
 from twinledger.consortium.members import load_consortium
-from twinledger.node import heads_warnings, validity
-from twinledger.node.backing_up import BackingUp
-from twinledger.node.clock_watch import block_time_warnings, clock_warnings
-from twinledger.node.connections import ConnectionWatch
-from twinledger.node.disk_watch import DiskWatch
-from twinledger.node.duties import Duties
-from twinledger.node.feed import Feed
-from twinledger.node.heads import Heads
-from twinledger.node.leader_watch import LeaderWatch
-from twinledger.node.node_records import NodeRecords
-from twinledger.node.pool import Pool
-from twinledger.node.replica import Replica
-from twinledger.node.shutting_out import ShuttingOut
-from twinledger.node.submission import Outcome
+from twinledger.node.certifying import warnings as heads_warnings
+from twinledger.node.certifying.heads import Heads
+from twinledger.node.listening.connections import ConnectionWatch
+from twinledger.node.monitoring import validity
+from twinledger.node.monitoring.clock_watch import block_time_warnings, clock_warnings
+from twinledger.node.monitoring.disk_watch import DiskWatch
+from twinledger.node.monitoring.duties import Duties
+from twinledger.node.monitoring.leader_watch import LeaderWatch
+from twinledger.node.monitoring.shutting_out import ShuttingOut
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.pool import Pool
+from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.submission import Outcome
+from twinledger.node.peers.node_records import NodeRecords
+from twinledger.node.snapshots.backup import BackingUp
 from twinledger.storage import ChainStore
 from twinledger.v1 import operator_service_pb2 as pb
 

@@ -10,9 +10,9 @@ from typing import Self
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.feed import Feed
+from twinledger.node.ordering.feed import Feed
+from twinledger.node.ordering.submission import Outcome, Settled, Standing, Submission, Waiting
 from twinledger.node.pieces import PIECE
-from twinledger.node.submission import Outcome, Settled, Standing, Submission, Waiting
 from twinledger.node.turns import Account
 from twinledger.storage.chain_records import Location
 from twinledger.v1 import ledger_service_pb2 as pb

@@ -39,20 +39,20 @@ from twinledger.credentials.certificates import fingerprint
 from twinledger.execution.execute import block_transactions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.node import consensus_wire
-from twinledger.node.heads import Heads
-from twinledger.node.node_records import NodeRecords
-from twinledger.node.preparation import Preparation
-from twinledger.node.replica import Replica
-from twinledger.node.services.closing import Closable
-from twinledger.node.services.gate import Gate
-from twinledger.node.services.intake import Sender
+from twinledger.node.calls.closing import Closable
+from twinledger.node.calls.gate import Gate
+from twinledger.node.calls.intake import Sender
+from twinledger.node.calls.readers import Readers, serialized, take_at_most
+from twinledger.node.calls.shares import Shares
+from twinledger.node.certifying.heads import Heads
+from twinledger.node.ordering.preparation import Preparation
+from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.submission import Submission
+from twinledger.node.peers import consensus_wire
+from twinledger.node.peers.node_records import NodeRecords
+from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.services.proof_answers import ProofAnswers
-from twinledger.node.services.readers import Readers, serialized, take_at_most
 from twinledger.node.services.rendering import error_message
-from twinledger.node.services.shares import Shares
-from twinledger.node.submission import Submission
-from twinledger.node.transport import PROTOCOL_VERSION
 from twinledger.storage.snapshot_files import SnapshotFolder
 from twinledger.v1 import peer_service_pb2 as pb
 

@@ -9,7 +9,7 @@ from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.history_proof import encode_way
 from twinledger.ledger.names import TwinId
-from twinledger.node.peer_bounds import CERTIFICATES_MAX
+from twinledger.node.peers.bounds import CERTIFICATES_MAX
 from twinledger.node.services.rendering import block_message
 from twinledger.storage import ChainProofs, ChainSnapshot, ChainStore, HeadBook
 from twinledger.twins.state_keys import TWINS

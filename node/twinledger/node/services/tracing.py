@@ -6,8 +6,8 @@ from typing import Final
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.node.services.door import Caller
-from twinledger.node.services.sight import Sight
+from twinledger.node.calls.authentication import Caller
+from twinledger.node.services.visibility import Sight
 from twinledger.queries.edges import Direction
 from twinledger.queries.trace import trace
 from twinledger.storage import ChainReader, ChainStore

@@ -9,16 +9,16 @@ from typing import Any, Final, NamedTuple
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.node.feed import Feed
+from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.readers import Readers, serialized
+from twinledger.node.ordering.feed import Feed
 from twinledger.node.services.access_answers import explained, policy_of
-from twinledger.node.services.door import Caller
 from twinledger.node.services.paging import page_size
-from twinledger.node.services.readers import Readers, serialized
 from twinledger.node.services.rendering import twin_message
-from twinledger.node.services.sight import Sight
 from twinledger.node.services.tracing import traced
-from twinledger.node.updates import WHOLE_BLOCK, Sendable, Updates
-from twinledger.node.watchers import Watcher, Watchers
+from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
+from twinledger.node.services.visibility import Sight
+from twinledger.node.services.watchers import Watcher, Watchers
 from twinledger.storage import ChainReader, ChainStore
 from twinledger.twins.reading import properties, relationships
 from twinledger.twins.records import Twin

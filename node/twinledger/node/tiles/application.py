@@ -18,9 +18,9 @@ from starlette.routing import Route
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import METADATA_KEY, TILES_METHOD, TOKEN_BYTES_MAX
-from twinledger.node.services.door import Door
-from twinledger.node.services.gate import Gate
-from twinledger.node.services.methods import METHODS
+from twinledger.node.calls.authentication import Door
+from twinledger.node.calls.gate import Gate
+from twinledger.node.calls.methods import METHODS
 from twinledger.node.tiles.answers import Answer, Tiles
 
 MAX_REQUESTS: Final = 32

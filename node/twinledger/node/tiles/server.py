@@ -12,7 +12,7 @@ from hypercorn.config import Config, Sockets
 
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import Credential
-from twinledger.node.services.door import Door
+from twinledger.node.calls.authentication import Door
 from twinledger.node.tiles.answers import Tiles
 from twinledger.node.tiles.application import application
 from twinledger.node.tiles.listener import Listener, listen

@@ -1,0 +1,446 @@
+"""Puts a service on a server: who calls, reading, errors and logging are the same for every call.
+
+The generated registration would answer garbage bytes with gRPC's own INTERNAL. Here every call is
+found through the service's descriptor, so that none can be left out: bytes that do not parse are
+MALFORMED, a LedgerError leaves as google.rpc.Status, and anything else is a fault of this program,
+logged with its traceback and told as INTERNAL.
+
+To gRPC every call is one whose requests are a stream of bytes, and those of one request read one
+message of it. So who calls is known, and room for the message is held, before it is read; gRPC
+leaves what nobody reads with the client. A call without a message is answered, and no message is
+parsed that is larger than its method takes, or that has too many parts.
+"""
+
+import ipaddress
+import logging
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import aclosing
+from dataclasses import dataclass
+from functools import partial
+from inspect import iscoroutinefunction
+from typing import Any, Final, NoReturn, cast
+from urllib.parse import unquote
+
+import grpc
+from google.protobuf import duration_pb2, message_factory
+from google.protobuf.any_pb2 import Any as AnyMessage
+from google.protobuf.descriptor import MethodDescriptor, ServiceDescriptor
+from google.protobuf.message import DecodeError, Message
+from google.rpc import error_details_pb2, status_pb2
+
+from twinledger.credentials.certificates import to_der
+from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.errors import Code, LedgerError, invariant
+from twinledger.node.calls.authentication import Caller, Door
+from twinledger.node.calls.intake import Intake, Room, Sender
+from twinledger.node.calls.methods import Audience, Method, method_of
+from twinledger.node.calls.readers import Readers, serialized
+from twinledger.node.message_parts import Shape, check_parts
+from twinledger.node.peers import bounds as peer_bounds
+from twinledger.storage import OutOfFiles
+
+ERROR_DOMAIN: Final = "twinledger"
+MAX_DETAIL_BYTES: Final = 512
+"""Of an error's detail. gRPC drops the code of an answer whose metadata exceed 8 KiB."""
+_STATUS_KEY: Final = "grpc-status-details-bin"
+_RETRY_AFTER_US: Final = 500_000
+
+logger = logging.getLogger(__name__)
+
+Context = grpc.aio.ServicerContext[Any, Any]
+Told = Callable[[Context], tuple[Any, ...]]
+"""What of a call's context a service's methods are told, beside the request."""
+
+Blame = Callable[..., Awaitable[None]]
+"""Called with the error that a call ended with, and what of its context the methods are told. The
+caller has its answer when it is done."""
+
+LetIn = Callable[[str, int], None]
+"""Called with the peer of each call that was let in, as gRPC writes it, and how many bytes may come
+for it: some that nobody reads, the largest message while one is read, and each that was. A negative
+number takes some back."""
+_HEADERS_BYTES: Final = 2 << 10
+"""Of a call."""
+UNREAD_BYTES: Final = 64 << 10
+"""What a client may send of a call before anybody reads it."""
+_LINE_BYTES_PER_S: Final = 1 << 20
+"""Of a line over which large messages take long."""
+
+
+def nothing(_: Context) -> tuple[()]:
+    """The request alone."""
+    return ()
+
+
+def certificate(context: Context) -> tuple[bytes | None]:
+    """The certificate (DER) that the caller proved to hold; None when nothing is encrypted."""
+    shown = _certificate(context)
+    return (None if shown is None else to_der(shown),)
+
+
+def _certificate(context: Context) -> bytes | None:
+    return next(iter(context.auth_context().get("x509_pem_cert", ())), None)
+
+
+def service_handler(
+    service: ServiceDescriptor,
+    implementation: object,
+    intake: Intake,
+    let_in: LetIn,
+    told: Told = nothing,
+    door: Door | None = None,
+    readers: Readers | None = None,
+    blame: Blame | None = None,
+) -> "grpc.GenericRpcHandler[Any, Any]":
+    """Return the handler of a whole service.
+
+    `implementation` has one function for each method, named as the method in snake case; it takes
+    the request, then what `told` returns, and the caller when the method itself judges what it
+    tells. A coroutine, or the async generator of a stream, runs on the event loop; a plain function
+    runs in a thread of `readers`, in the caller's turn. `door` lets callers in; None for what
+    takes no token: peers prove who they are by their certificates, and health is told to anybody.
+    `let_in` is called for each call that may go on, and for what it sends; `blame`, where that
+    matters, for each that is refused.
+    """
+
+    def handler(method: MethodDescriptor) -> "grpc.RpcMethodHandler[Any, Any]":
+        call = getattr(implementation, _snake(method.name))
+        entrance = Entrance.of(method, intake, let_in, told, door, readers, blame)
+        return _method_handler(method, call, entrance)
+
+    handlers = {method.name: handler(method) for method in service.methods}
+    return grpc.method_handlers_generic_handler(service.full_name, handlers)
+
+
+def _snake(name: str) -> str:
+    return "".join("_" + c.lower() if c.isupper() else c for c in name).lstrip("_")
+
+
+def _method_handler(
+    method: MethodDescriptor, call: Callable[..., Any], entrance: "Entrance"
+) -> "grpc.RpcMethodHandler[Any, Any]":
+    wrap = _answer_stream if method.server_streaming else _answer_one
+    handler = (
+        grpc.stream_stream_rpc_method_handler
+        if method.server_streaming
+        else grpc.stream_unary_rpc_method_handler
+    )
+    requests = RequestType.of(method)
+    read = requests.each if method.client_streaming else requests.first
+    return handler(wrap(method.name, call, entrance, read))
+
+
+def _serialized(response: Message | bytes) -> bytes:
+    """Return a response as it travels; what was read in a thread comes so."""
+    return response if isinstance(response, bytes) else serialized(response)
+
+
+_IPV4_BYTES: Final = 4
+_WITHOUT_TOKEN: Final = frozenset({Audience.NODES, Audience.ANYBODY})
+
+_WITH_CALLER: Final = frozenset({Audience.JUDGED, Audience.LEDGER_READERS})
+"""Their methods judge what a caller sees, or read blocks in its turn."""
+
+
+@dataclass(frozen=True, slots=True)
+class Entrance:
+    """The checks that a call of one method passes before its message is read."""
+
+    path: str
+    method: Method
+    intake: Intake
+    let_in: LetIn
+    told: Told
+    door: Door | None
+    readers: Readers | None
+    blame: Blame | None
+
+    @classmethod
+    def of(
+        cls,
+        method: MethodDescriptor,
+        intake: Intake,
+        let_in: LetIn,
+        told: Told,
+        door: Door | None,
+        readers: Readers | None,
+        blame: Blame | None = None,
+    ) -> "Entrance":
+        """Return the entrance of a method; only what is for others than identities has no door."""
+        path = f"/{method.containing_service.full_name}/{method.name}"
+        known = method_of(method)
+        invariant(
+            (door is None) == (known.audience in _WITHOUT_TOKEN),
+            f"{path} is for {known.audience.value}",
+        )
+        invariant(known.request_bytes <= intake.message_bytes, f"{path} takes more than its port")
+        return cls(path, known, intake, let_in, told, door, readers, blame)
+
+    async def refuse(self, error: LedgerError, context: Context) -> NoReturn:
+        """End a call, when whoever wants to know of it lets it have its answer."""
+        if self.blame is not None:
+            await self.blame(error, *self.told(context))
+        await abort(context, error)
+
+    def enter(self, context: Context) -> Caller | None:
+        """Find out who calls; None where there is no door."""
+        caller = None
+        if self.door is not None:
+            metadata = context.invocation_metadata() or ()
+            caller = self.door.enter(self.path, self.method.audience, metadata)
+        return caller
+
+    def measured(self, requests: "Requests", context: Context) -> "Requests":
+        """Return the messages of a call that was let in, and note what may come for them."""
+        let_in = partial(self.let_in, context.peer())
+        return _Measured(requests, let_in, self.method.request_bytes)
+
+    def sender(self, context: Context, caller: Caller | None) -> Sender:
+        """Return whom a call is counted for."""
+        if caller is not None:
+            return caller.sender
+        if self.method.audience is Audience.NODES:
+            # Nodes that encrypt nothing are told apart by their connections.
+            node = _certificate(context) or context.peer()
+            return Sender(node, node, _keep_rights)
+        address = context.peer().rpartition(":")[0]
+        return Sender(address, network_of(address), _keep_rights)
+
+    def answer(
+        self, sender: Sender, call: Callable[..., Any], *arguments: Any
+    ) -> Awaitable[Message | bytes]:
+        """Have a method make its answer: a coroutine here, a plain function in a thread."""
+        if iscoroutinefunction(call):
+            return cast("Awaitable[Message | bytes]", call(*arguments))
+        invariant(self.readers is not None, f"{self.path} reads in a thread")
+        readers = cast("Readers", self.readers)
+        return readers.run(sender, lambda: serialized(call(*arguments)))
+
+    def hold(self, sender: Sender, context: Context, answer: Message | bytes) -> bytes:
+        """Return an only answer as it travels, with room held for it until the call is done.
+
+        Nobody else may have a name for it: gRPC keeps the frames of a call that is refused.
+        """
+        raw = _serialized(answer)
+        try:
+            taken = self.intake.answer(sender, len(raw))
+        except LedgerError as error:
+            if not self.method.submits:
+                raise
+            # By now the transactions are on the ledger: nobody may take this for their refusal.
+            raise LedgerError(Code.OUTCOME_UNKNOWN, error.detail, error.retry_after_us) from error
+        # The published type asks for an instance of a class that there is none of.
+        context.add_done_callback(lambda _: taken())  # type: ignore[arg-type]
+        return raw
+
+    def tells(self, context: Context, caller: Caller | None) -> tuple[Any, ...]:
+        """What the method is told beside the request."""
+        judged = (caller,) if caller and self.method.audience in _WITH_CALLER else ()
+        return *self.told(context), *judged
+
+
+def _keep_rights() -> None:
+    """Pass everybody: peers' streams are checked by their service, and strangers have no rights."""
+
+
+def network_of(address: str) -> bytes:
+    """Return the network of an address as gRPC writes it: a /24, or of IPv6 a /48."""
+    host = unquote(address.partition(":")[2]).strip("[]")
+    packed = ipaddress.ip_address(host.partition("%")[0]).packed
+    return packed[:3] if len(packed) == _IPV4_BYTES else packed[:6]
+
+
+Requests = AsyncIterator[bytes]
+
+
+@dataclass(slots=True)
+class _Measured(AsyncIterator[bytes]):
+    """The messages of a call. The largest there may be can come while one is waited for."""
+
+    requests: Requests
+    let_in: Callable[[int], None]
+    largest: int
+
+    def __post_init__(self) -> None:
+        self.let_in(_HEADERS_BYTES + min(self.largest, UNREAD_BYTES))
+
+    async def __anext__(self) -> bytes:
+        began_s, raw = time.monotonic(), None
+        self.let_in(self.largest)
+        try:
+            raw = await anext(self.requests)
+        finally:
+            # Nobody knows how much came of a message that took too long for its client.
+            part = min(self.largest, int(_LINE_BYTES_PER_S * (time.monotonic() - began_s)))
+            self.let_in((part if raw is None else len(raw)) - self.largest)
+        return raw
+
+
+Read = Callable[[Requests, Room], Awaitable[Any]]
+"""What of a call's messages its method is given."""
+
+
+@dataclass(frozen=True, slots=True)
+class RequestType:
+    """The requests of one method: their type, and how large they may be."""
+
+    kind: type[Message]
+    bytes_max: int
+    shape: Shape
+    of_nodes: bool
+    """Whether other nodes send it: the fields of what clients send are checked by each method."""
+
+    @classmethod
+    def of(cls, method: MethodDescriptor) -> "RequestType":
+        """Return what a method takes."""
+        kind, known = message_factory.GetMessageClass(method.input_type), method_of(method)
+        of_nodes = known.audience is Audience.NODES
+        return cls(kind, known.request_bytes, Shape.of(method.input_type), of_nodes)
+
+    def parse(self, raw: bytes) -> Message:
+        """Return a request.
+
+        Raises:
+            LedgerError: TOO_LARGE or MALFORMED.
+        """
+        name = self.kind.DESCRIPTOR.name
+        if len(raw) > self.bytes_max:
+            raise LedgerError(Code.TOO_LARGE, f"{len(raw)} of {self.bytes_max} bytes, a {name}")
+        check_parts(raw, self.shape)
+        try:
+            request = self.kind.FromString(raw)
+        except DecodeError:
+            raise LedgerError(Code.MALFORMED, f"not a {name}") from None
+        if self.of_nodes:
+            peer_bounds.check(request)
+        return request
+
+    async def first(self, requests: Requests, room: Room) -> Message:
+        """Read one request, which is all that there is."""
+        return self.parse(await room.receive(requests))
+
+    async def each(self, requests: Requests, _: Room) -> AsyncIterator[Message]:
+        """Return the requests as they come; the call holds room for one until it ends."""
+        return self._parsed(requests)
+
+    async def _parsed(self, requests: Requests) -> AsyncIterator[Message]:
+        async for raw in requests:
+            yield self.parse(raw)
+
+
+def _answer_one(
+    name: str, call: Callable[..., Any], entrance: Entrance, read: Read
+) -> Callable[..., Any]:
+    async def made(requests: Requests, context: Context) -> bytes:
+        caller = entrance.enter(context)
+        measured = entrance.measured(requests, context)
+        sender = entrance.sender(context, caller)
+        async with entrance.intake.open(sender) as room:
+            request = await room.until_closed(read(measured, room))
+            told = entrance.tells(context, caller)
+            answering = entrance.answer(sender, call, request, *told)
+            if not entrance.method.submits:
+                answering = room.until_closed(answering)
+            return entrance.hold(sender, context, await answering)
+
+    async def answer(requests: Requests, context: Context) -> bytes:
+        try:
+            return await made(requests, context)
+        except LedgerError as error:
+            refused = _alone(error)  # nothing of the request stays while the answer waits
+        except OutOfFiles as failure:
+            refused = _overloaded(name, failure)
+        except Exception:
+            logger.exception("a call failed", extra={"call": name})
+            refused = LedgerError(Code.INTERNAL, f"{name} failed; see the node's log")
+        return await entrance.refuse(refused, context)
+
+    return answer
+
+
+def _answer_stream(
+    name: str, call: Callable[..., Any], entrance: Entrance, read: Read
+) -> Callable[..., Any]:
+    async def answer(requests: Requests, context: Context) -> AsyncIterator[bytes]:
+        refused = None
+        try:
+            caller = entrance.enter(context)
+            measured = entrance.measured(requests, context)
+            sender = entrance.sender(context, caller)
+            async with entrance.intake.open(sender) as room:
+                request = await room.until_closed(read(measured, room))
+                async with aclosing(call(request, *entrance.tells(context, caller))) as responses:
+                    while (response := await room.until_closed(anext(responses, None))) is not None:
+                        if caller is not None:
+                            caller.look_again()
+                        part = _serialized(response)
+                        taken = entrance.intake.answer(sender, len(part))
+                        try:
+                            yield part
+                        finally:
+                            taken()
+        except LedgerError as error:
+            refused = _alone(error)
+        except OutOfFiles as failure:
+            refused = _overloaded(name, failure)
+        except grpc.aio.BaseError as error:
+            # The client went away or this server is stopping: nobody is left to answer.
+            logger.debug("a stream ended", extra={"call": name, "reason": repr(error)})
+        except Exception:
+            logger.exception("a call failed", extra={"call": name})
+            refused = LedgerError(Code.INTERNAL, f"{name} failed; see the node's log")
+        if refused is not None:
+            await entrance.refuse(refused, context)
+
+    return answer
+
+
+def _overloaded(name: str, failure: OutOfFiles) -> LedgerError:
+    """Return the error for a call that needed a file while no more can be opened."""
+    logger.warning("a call finds no file to open", extra={"call": name, "reason": str(failure)})
+    return LedgerError(Code.OVERLOADED, "no more files can be opened", _RETRY_AFTER_US)
+
+
+def _alone(error: LedgerError) -> LedgerError:
+    """Return an error without what it came of.
+
+    gRPC keeps a call that was aborted until the garbage is collected, and the traceback would keep
+    its request as long.
+    """
+    return LedgerError(error.code, error.detail, error.retry_after_us)
+
+
+async def abort(context: Context, refused: LedgerError) -> NoReturn:
+    """End a call with an error: code, sentence, next step, and when to try again."""
+    error = LedgerError(refused.code, _shortened(refused.detail), refused.retry_after_us)
+    entry = CATALOGUE[error.code]
+    status = grpc.StatusCode[entry.status]
+    details = status_pb2.Status(code=status.value[0], message=error.message)
+    info = error_details_pb2.ErrorInfo(reason=error.code, domain=ERROR_DOMAIN)
+    info.metadata["next_step"] = error.next_step
+    info.metadata["detail"] = error.detail
+    _attach(details, info)
+    if error.retry_after_us:
+        delay = duration_pb2.Duration()
+        delay.FromMicroseconds(error.retry_after_us)
+        _attach(details, error_details_pb2.RetryInfo(retry_delay=delay))
+    if status is grpc.StatusCode.INVALID_ARGUMENT:
+        violation = error_details_pb2.BadRequest.FieldViolation(description=error.message)
+        _attach(details, error_details_pb2.BadRequest(field_violations=[violation]))
+    await context.abort(status, error.message, ((_STATUS_KEY, details.SerializeToString()),))
+    raise refused  # abort never returns; this tells the type checker
+
+
+def _shortened(detail: str) -> str:
+    """A detail that fits: it may repeat what a caller sent, of any length and in any script."""
+    raw = detail.encode()
+    if len(raw) <= MAX_DETAIL_BYTES:
+        return detail
+    return raw[:MAX_DETAIL_BYTES].decode(errors="ignore") + " [...]"
+
+
+def _attach(details: status_pb2.Status, detail: Message) -> None:
+    packed = AnyMessage()
+    packed.Pack(detail)
+    details.details.append(packed)

@@ -1,0 +1,85 @@
+"""What happens to a committed entry: executed in a thread of its own, stored, then told."""
+
+import asyncio
+import logging
+import time
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from concurrent.futures import Executor
+from dataclasses import dataclass, field
+
+from twinledger.consensus import Entry
+from twinledger.consortium.protocol import KNOWN_VERSIONS
+from twinledger.execution.execute import block_transactions, execute, limits_of
+from twinledger.execution.results import Execution, Ordered, Parent
+from twinledger.execution.work import work_of
+from twinledger.node.open_files import when_files_open
+from twinledger.node.ordering.pace import Pace
+from twinledger.node.ordering.preparation import Preparation
+from twinledger.storage import ChainStore
+
+logger = logging.getLogger(__name__)
+
+
+async def _ignore(_: Execution) -> None:
+    """Do nothing with a block."""
+
+
+@dataclass(slots=True)
+class Applier:
+    """Executes committed entries in order."""
+
+    chain: ChainStore
+    preparation: Preparation
+    thread: Executor
+    """One thread: blocks are executed in order."""
+    chain_id: bytes
+    parent: Parent
+    knows: Collection[int] = KNOWN_VERSIONS
+    """The protocol versions that this program has."""
+    before_store: Callable[[Execution], None] = lambda _: None
+    """Called in the thread, before a block is stored."""
+    executed: Callable[[Execution], Awaitable[None]] = _ignore
+    """Called with each block, on the event loop, after it is stored."""
+    pace: Pace = field(default_factory=Pace)
+    """Learns how long blocks take. Changed by the thread only."""
+
+    async def run(self, pages: "asyncio.Queue[Sequence[Entry]]") -> None:
+        """Execute page after page for ever."""
+        loop = asyncio.get_running_loop()
+        while True:
+            for entry in await pages.get():
+                execution = await loop.run_in_executor(
+                    self.thread, when_files_open, self._apply, entry
+                )
+                self.preparation.forget(execution.transactions)
+                await self.executed(execution)
+
+    def _apply(self, entry: Entry) -> Execution:
+        ordered = Ordered(entry.term, entry.kind, entry.payload)
+        transactions = block_transactions(ordered.body, limits_of(self.chain))
+        prepared = self.preparation.collect(transactions)
+        began_s = time.thread_time()
+        execution = execute(self.parent, self.chain, ordered, prepared, self.chain_id, self.knows)
+        _log_faults(execution)
+        self.before_store(execution)
+        self.chain.apply(execution)
+        self.parent = execution.as_parent()
+        work = sum(work_of(each.transaction) for each in prepared if each.transaction is not None)
+        self.pace.executed(work, time.thread_time() - began_s)
+        return execution
+
+
+def _log_faults(execution: Execution) -> None:
+    """Say loudly what must be mended in this program: one line for a block, however many it has."""
+    if not execution.faults:
+        return
+    first, height = execution.faults[0], execution.header.height
+    logger.error(
+        "a block holds what this program did not foresee: it was refused, please report it",
+        extra={
+            "height": height,
+            "transaction": first.transaction_id.hex(),
+            "refused": len(execution.faults),
+        },
+        exc_info=first.error,
+    )

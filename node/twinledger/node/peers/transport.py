@@ -1,0 +1,521 @@
+"""Streams between nodes: one outgoing stream to each peer, with a bounded queue before it.
+
+Consensus bears lost messages, so a full queue or a broken stream drops them and says so to the
+core; it never waits. Bytes and messages are bounded for each peer. Peers come, go and are dialled
+anew as the node records say.
+"""
+
+import asyncio
+import itertools
+import logging
+import math
+from collections import deque
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Final, TypeVar
+
+import google.protobuf.message
+import grpc
+
+from twinledger.client.connection.failures import end_if_cancelled, from_rpc
+from twinledger.consensus import Message, NodeId
+from twinledger.credentials.channels import is_connected
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.clock import SIGNAL_S, Clock
+from twinledger.node.peers import consensus_wire
+from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX, read_answer
+from twinledger.node.peers.dialling import Dialling, Way
+from twinledger.storage import OutOfFiles, StorageFailure
+from twinledger.v1.peer_service_pb2 import (
+    DESCRIPTOR,
+    ClockSignal,
+    ConsensusBatch,
+    ConsensusMessage,
+    CosignatureBatch,
+    ExchangeRequest,
+    ExchangeResponse,
+    FetchSnapshotRequest,
+    FetchSnapshotResponse,
+    ForwardRefusal,
+    ForwardTransactionsRequest,
+    ForwardTransactionsResponse,
+    HeadCosignature,
+    LeadershipCall,
+    PeerHello,
+)
+
+PROTOCOL_VERSION: Final = 1
+MAX_QUEUED_MESSAGES: Final = 4096
+MAX_QUEUED_BYTES: Final = 32 << 20
+MAX_BATCH_BYTES: Final = 4 << 20
+_FIRST_RETRY_S: Final = 0.05
+_LAST_RETRY_S: Final = 1.0
+_ASK_TIMEOUT_S: Final = 5.0
+_INLINE_BYTES: Final = 64 << 10
+"""A larger answer is read in a thread."""
+_LOG_FAULTS_EVERY_S: Final = 60.0
+_TROUBLE_LENGTH: Final = 512
+"""Of a sentence that another node may have made up."""
+_TROUBLES: Final = frozenset(
+    {
+        Code.PEER_MISMATCH,
+        Code.PEER_UNKNOWN,
+        Code.PEER_REGRESSED,
+        Code.EPOCH_OVER,
+        Code.PEER_CERTIFICATE,
+        Code.SHUT_OUT,
+        Code.WRONG_CHAIN,
+        Code.BAD_CERTIFICATE,
+        Code.MALFORMED,
+        Code.TOO_LARGE,
+    }
+)
+"""What time alone does not mend."""
+
+Answer = TypeVar("Answer", bound=google.protobuf.message.Message)
+
+_SERVICE: Final = DESCRIPTOR.services_by_name["PeerService"]
+_PATHS: Final = {
+    method.input_type.full_name: f"/{_SERVICE.full_name}/{method.name}"
+    for method in _SERVICE.methods
+}
+"""Of each call, by the type of its request."""
+
+logger = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class Peer:
+    """The way to one other node."""
+
+    node_id: NodeId
+    dialling: Dialling
+    """Where it is, what it must show, and what this node shows."""
+    hello: Callable[[], PeerHello]
+    """What this node greets with now."""
+    check: Callable[[PeerHello], None] = lambda _: None
+    """Refuses, with a LedgerError, a node whose greeting shows less than it did before."""
+    trouble: str = ""
+    """Why the last greeting failed, in a sentence; empty when it did not."""
+    lost: Callable[[NodeId], None] = lambda _: None
+    """Told when messages to this node were lost."""
+    greeted: Callable[[NodeId], None] = lambda _: None
+    """Told when a stream to this node is up."""
+    clock: Clock = field(default_factory=Clock)
+    connected: bool = False
+    faults: int = 0
+    """How often it broke the protocol, or wanted more than its share."""
+    _missed: bool = False
+    """Whether the log says already that it is not reached."""
+    _last_fault: str = ""
+    _fault_logged_s: float = -math.inf
+    _queue: deque[ConsensusMessage] = field(default_factory=deque)
+    """Encoded, so that each is counted with all that it holds."""
+    _cosignatures: deque[HeadCosignature] = field(
+        default_factory=lambda: deque(maxlen=COSIGNATURES_MAX)
+    )
+    _asks: bool = False
+    """Whether the next batch of cosignatures asks for some."""
+    _leadership_call: LeadershipCall | None = None
+    _clock_signal_due: bool = False
+    _queued_bytes: int = 0
+    _filled: asyncio.Event = field(default_factory=asyncio.Event)
+    _redial: asyncio.Event = field(default_factory=asyncio.Event)
+    _channel: grpc.aio.Channel | None = None
+    _way: Way | None = None
+    _streams: int = 0
+    """Rises when a stream begins and when it ends."""
+    _until_redialled: asyncio.Timeout | None = None
+    _looking: "asyncio.Task[None] | None" = None
+
+    @property
+    def address(self) -> str:
+        """Where it is dialled, host:port."""
+        return self.dialling.address
+
+    def send(self, message: Message) -> None:
+        """Queue a message; drop it when the queue is full."""
+        wire = consensus_wire.encode(message)
+        size = wire.ByteSize()
+        if len(self._queue) >= MAX_QUEUED_MESSAGES or (
+            self._queue and self._queued_bytes + size > MAX_QUEUED_BYTES
+        ):
+            self.lost(self.node_id)
+            return
+        self._queue.append(wire)
+        self._queued_bytes += size
+        self._filled.set()
+
+    def heard(self) -> None:
+        """Dial at once: the peer has greeted us, so it is up."""
+        if not self.connected:
+            self._redial.set()
+
+    def cosign(self, cosignatures: Sequence[HeadCosignature], *, asks: bool = False) -> None:
+        """Queue cosignatures, and maybe ask for this node's; dropped while the stream is down."""
+        if self.connected:
+            self._cosignatures.extend(cosignatures)
+            self._asks |= asks
+            self._filled.set()
+
+    def call_leadership(self, call: LeadershipCall) -> None:
+        """Queue a call for another leader, in the place of one that still waits."""
+        if self.connected:
+            self._leadership_call = call
+            self._filled.set()
+
+    def tell_time(self) -> None:
+        """Send a clock signal, made at the moment when it leaves."""
+        if self.connected:
+            self._clock_signal_due = True
+            self._filled.set()
+
+    def hear_time(self, signal: ClockSignal) -> None:
+        """Take a clock signal of this node; without a stream to it, it counts for nothing."""
+        if self.connected and self.clock.received(self.node_id, signal):
+            self.tell_time()
+
+    async def ask(self, request: google.protobuf.message.Message, kind: type[Answer]) -> Answer:
+        """Make the call that takes this request, and return the answer.
+
+        Raises:
+            LedgerError: what it answers; CONNECTION_LOST when it does not; MALFORMED or TOO_LARGE
+                when the answer is none.
+        """
+        with self._calling() as channel:
+            async with asyncio.timeout(_ASK_TIMEOUT_S):
+                # gRPC would only log that an answer cannot be read, and return None.
+                call = channel.unary_unary(_PATHS[request.DESCRIPTOR.full_name], None, None)
+                raw: bytes = await call(request.SerializeToString())
+            if len(raw) <= _INLINE_BYTES:
+                return read_answer(raw, kind)
+            return await asyncio.to_thread(read_answer, raw, kind)
+
+    @contextmanager
+    def _calling(self) -> Iterator[grpc.aio.Channel]:
+        """Yield the channel; whatever ends a call there is raised as a LedgerError.
+
+        One that is raised within comes of an answer that is none, and is this node's fault.
+        """
+        if self._channel is None:
+            raise LedgerError(Code.CONNECTION_LOST, f"no channel to {self.node_id}")
+        try:
+            yield self._channel
+        except LedgerError as error:
+            self.note_fault(error.message)
+            raise
+        except grpc.aio.AioRpcError as error:
+            end_if_cancelled()
+            raise from_rpc(error, self.address) from error
+        except TimeoutError as error:
+            raise LedgerError(Code.CONNECTION_LOST, f"{self.node_id} does not answer") from error
+        except asyncio.CancelledError as error:
+            # A channel that is closed cancels its calls, and that looks as if we were cancelled.
+            end_if_cancelled()
+            raise LedgerError(Code.CONNECTION_LOST, f"{self.node_id} is dialled anew") from error
+
+    def note_fault(self, reason: str) -> None:
+        """Count what an honest node does not do, and log it now and then."""
+        self.faults, self._last_fault = self.faults + 1, reason[:_TROUBLE_LENGTH]
+        now_s = asyncio.get_running_loop().time()
+        if now_s - self._fault_logged_s > _LOG_FAULTS_EVERY_S:
+            self._fault_logged_s = now_s
+            fields = {"peer": self.node_id, "times": self.faults, "last": self._last_fault}
+            logger.warning("a peer sends what it should not", extra=fields)
+
+    @property
+    def warnings(self) -> list[str]:
+        """What an operator should know of this node, in sentences."""
+        said = [self.trouble] if self.trouble else []
+        if self.faults:
+            times = "once" if self.faults == 1 else f"{self.faults} times"
+            said.append(f"{self.node_id} sent {times} what it should not: {self._last_fault}")
+        return said
+
+    async def run(self) -> None:
+        """Keep a stream up for ever; reconnect with growing pauses while the peer is away."""
+        pause = _FIRST_RETRY_S
+        try:
+            for number in itertools.count():
+                began_s = asyncio.get_running_loop().time()
+                was_up = await self._try(number)
+                end_if_cancelled()
+                # Who greets and hangs up again and again is dialled no more often than who is away.
+                was_up &= asyncio.get_running_loop().time() - began_s > _LAST_RETRY_S
+                self._disconnect()
+                pause = await self._wait_to_dial(_FIRST_RETRY_S if was_up else pause)
+        finally:
+            self._disconnect()
+            if self._looking is not None:
+                self._looking.cancel()
+
+    async def _try(self, number: int) -> bool:
+        """Dial once; return whether the stream was up.
+
+        What is raised over a peer, over its record or over what it answers is that peer's trouble,
+        whatever it is: it must not end this node. Only the failure of this node's own disk does.
+        """
+        try:
+            return await self._dial(number)
+        except StorageFailure as failure:
+            if not isinstance(failure, OutOfFiles):
+                raise
+            logger.warning("a peer waits", extra={"peer": self.node_id, "reason": str(failure)})
+            return False
+        except Exception as error:
+            logger.exception("a peer causes a fault", extra={"peer": self.node_id})
+            self.trouble = f"{self.node_id}: {type(error).__name__}: {error}"
+            return False
+
+    async def _wait_to_dial(self, pause: float) -> float:
+        """Wait out a pause, or less if the peer is heard. Return the next pause."""
+        try:
+            async with asyncio.timeout(pause):
+                await self._redial.wait()
+        except TimeoutError:
+            return min(2 * pause, _LAST_RETRY_S)
+        self._redial.clear()
+        return _FIRST_RETRY_S
+
+    def redial(self, dialling: Dialling) -> None:
+        """Dial as `dialling` says; a stream that leads elsewhere is left at once."""
+        self.dialling = dialling
+        if self._until_redialled is not None and not dialling.leads_to(self._way):
+            self._until_redialled.reschedule(asyncio.get_running_loop().time())
+
+    async def _dial(self, number: int) -> bool:
+        """Keep a stream for as long as it lasts; return whether it was up."""
+        try:
+            async with asyncio.timeout(None) as self._until_redialled:
+                self._way = self.dialling.way(number)
+                async with self._way.open() as channel:
+                    self._channel = channel
+                    try:
+                        # gRPC takes the greeting before there is a connection. It would be old by
+                        # the time it arrives, behind one that was made later for another call, and
+                        # look like that of a node that was put back.
+                        await is_connected(channel)
+                        await self._exchange(channel)
+                    finally:
+                        self._channel = None
+        except (grpc.aio.AioRpcError, LedgerError) as error:
+            self._failed(error)
+        except TimeoutError:
+            logger.info("peer is dialled anew", extra={"peer": self.node_id})
+            return True
+        finally:
+            self._until_redialled = None
+        return self.connected
+
+    async def forward(self, transactions: Sequence[bytes]) -> list[ForwardRefusal]:
+        """Hand transactions to this node as the leader; return those it refused.
+
+        Raises:
+            LedgerError: it may or may not have taken them.
+        """
+        request = ForwardTransactionsRequest(hello=self.hello(), transactions=transactions)
+        answer = await self.ask(request, ForwardTransactionsResponse)
+        return list(answer.refusals)
+
+    async def fetch_snapshot(
+        self, snapshot_id: bytes, first_chunk: int
+    ) -> AsyncGenerator[FetchSnapshotResponse, None]:
+        """Read a snapshot that this node has: its manifest, then chunks from one on.
+
+        Raises:
+            LedgerError: CONNECTION_LOST, or what the node says.
+        """
+        request = FetchSnapshotRequest(
+            hello=self.hello(), snapshot_id=snapshot_id, first_chunk=first_chunk
+        )
+        with self._calling() as channel:
+            call = channel.unary_stream(_PATHS[request.DESCRIPTOR.full_name], None, None)(
+                request.SerializeToString()
+            )
+            try:
+                async for raw in call:
+                    yield read_answer(raw, FetchSnapshotResponse)
+            finally:
+                call.cancel()
+
+    async def _exchange(self, channel: grpc.aio.Channel) -> None:
+        self._streams += 1
+        call = channel.stream_stream(
+            _PATHS[ExchangeRequest.DESCRIPTOR.full_name], ExchangeRequest.SerializeToString, None
+        )(self._outgoing(self._streams))
+        try:
+            async for raw in call:
+                if self.connected:
+                    raise LedgerError(Code.MALFORMED, f"{self.node_id} greets more than once")
+                self._greeted(read_answer(raw, ExchangeResponse).hello)
+        finally:
+            call.cancel()
+            # When the other side hung up, gRPC goes on waiting for messages, and would take those
+            # of the next stream.
+            self._streams += 1
+            self._filled.set()
+
+    def _greeted(self, hello: PeerHello) -> None:
+        if hello.node_id != self.node_id:
+            raise LedgerError(Code.PEER_MISMATCH, f"{hello.node_id[:64]} answers at {self.address}")
+        self.check(hello)
+        self.connected, self._missed, self.trouble = True, False, ""
+        logger.info("stream to peer is up", extra={"peer": self.node_id})
+        self.tell_time()
+        self.greeted(self.node_id)
+
+    def _failed(self, error: grpc.aio.AioRpcError | LedgerError) -> None:
+        """Say why a stream ended; what an operator must act on stays in the status."""
+        reason = from_rpc(error, self.address) if isinstance(error, grpc.RpcError) else error
+        if reason.code is Code.CONNECTION_LOST:
+            if self.connected:
+                self._warn(reason)
+                self.trouble = ""
+            elif not self._missed:
+                fields = {"peer": self.node_id, "reason": str(reason)[:_TROUBLE_LENGTH]}
+                logger.info("peer is not reached", extra=fields)
+            self._missed = True
+            if self._looking is None or self._looking.done():
+                # Beside the retries: looking takes some seconds when nothing answers.
+                self._looking = asyncio.create_task(self._look())
+            return
+        trouble = f"{self.node_id}: {reason.message}" if reason.code in _TROUBLES else ""
+        trouble = trouble[:_TROUBLE_LENGTH]
+        if self.connected or trouble != self.trouble:
+            self._warn(reason)
+        self.trouble = trouble
+
+    async def _look(self) -> None:
+        """Find out whether it is TLS that keeps the two apart: gRPC says only that it is lost."""
+        mistake = await self.dialling.mistake()
+        if self.connected:
+            return
+        trouble = f"{self.node_id}: {mistake.message}" if mistake else ""
+        if mistake is not None and trouble != self.trouble:
+            self._warn(mistake)
+        self.trouble = trouble
+
+    def _warn(self, reason: LedgerError) -> None:
+        fields = {"peer": self.node_id, "reason": str(reason)[:_TROUBLE_LENGTH]}
+        logger.warning("stream to peer lost", extra=fields)
+
+    async def _outgoing(self, stream: int) -> AsyncIterator[ExchangeRequest]:
+        yield ExchangeRequest(hello=self.hello())
+        while self._streams == stream:
+            if self._clock_signal_due:
+                self._clock_signal_due = False
+                yield ExchangeRequest(clock_signal=self.clock.signal(self.node_id))
+            if self._queue:
+                yield ExchangeRequest(consensus=ConsensusBatch(messages=self._take_batch()))
+                continue
+            if self._cosignatures or self._asks:
+                batch = CosignatureBatch(cosignatures=self._cosignatures, asks=self._asks)
+                self._cosignatures.clear()
+                self._asks = False
+                yield ExchangeRequest(cosignatures=batch)
+                continue  # while it was sent more may have come
+            if self._leadership_call is not None:
+                call, self._leadership_call = self._leadership_call, None
+                yield ExchangeRequest(leadership_call=call)
+                continue
+            self._filled.clear()
+            await self._filled.wait()
+
+    def _take_batch(self) -> list[ConsensusMessage]:
+        """Take what waits, to a bound: one message of gRPC's costs more than many of ours."""
+        batch, size, entries = list[ConsensusMessage](), 0, 0
+        while self._queue:
+            message = self._queue[0]
+            size += message.ByteSize()
+            entries += 1 + len(message.append.entries)
+            if batch and (size > MAX_BATCH_BYTES or entries > MESSAGES_MAX):
+                break
+            self._queue.popleft()
+            self._queued_bytes -= message.ByteSize()
+            batch.append(message)
+        return batch
+
+    def _disconnect(self) -> None:
+        """Drop what waits: it is stale by the time the peer is back."""
+        self.connected = False
+        self._queue.clear()
+        self._cosignatures.clear()
+        self._asks = False
+        self._leadership_call = None
+        self._clock_signal_due = False
+        self._queued_bytes = 0
+        self.clock.lost(self.node_id)
+        self.lost(self.node_id)
+
+
+@dataclass(slots=True)
+class Transport:
+    """All peers of this node, as the records name them."""
+
+    make: Callable[[NodeId, Dialling], Peer]
+    lost: Callable[[NodeId], None] = lambda _: None
+    """Told when messages to a node were lost."""
+    greeted: Callable[[NodeId], None] = lambda _: None
+    """Told when a stream to a node is up."""
+    peers: dict[NodeId, Peer] = field(default_factory=dict)
+    clock: Clock = field(default_factory=Clock)
+    """The node's: all that it knows of the time comes over these streams."""
+    _group: asyncio.TaskGroup | None = None
+    _tasks: "dict[NodeId, asyncio.Task[None]]" = field(default_factory=dict)
+
+    def send(self, messages: Sequence[Message]) -> None:
+        """Queue messages, each for its recipient."""
+        for message in messages:
+            peer = self.peers.get(message.recipient)
+            if peer is not None:
+                peer.send(message)
+
+    def round_trips(self) -> dict[NodeId, float]:
+        """Return how many seconds a message takes to each connected node and back.
+
+        A node is missing for the first moments after it is connected.
+        """
+        return self.clock.round_trips()
+
+    def follow(self, diallings: Iterable[tuple[NodeId, Dialling]]) -> None:
+        """Have exactly these peers; redial those whose ways have changed."""
+        wanted = dict(diallings)
+        for gone in self.peers.keys() - wanted.keys():
+            del self.peers[gone]
+            self.clock.forget(gone)
+            if gone in self._tasks:
+                self._tasks.pop(gone).cancel()
+        for node_id, dialling in wanted.items():
+            peer = self.peers.get(node_id)
+            if peer is None:
+                self._add(node_id, dialling)
+            elif peer.dialling != dialling:
+                peer.redial(dialling)
+
+    async def run(self) -> None:
+        """Keep every stream up; ends only by cancellation or a fault of this program."""
+        async with asyncio.TaskGroup() as self._group:
+            for peer in self.peers.values():
+                self._start(peer)
+            while True:
+                for peer in self.peers.values():
+                    peer.tell_time()
+                await asyncio.sleep(SIGNAL_S)
+
+    def _add(self, node_id: NodeId, dialling: Dialling) -> None:
+        peer = self.peers[node_id] = self.make(node_id, dialling)
+        peer.lost, peer.greeted, peer.clock = self._lost, self._greeted, self.clock
+        if self._group is not None:
+            self._start(peer)
+
+    def _lost(self, node_id: NodeId) -> None:
+        self.lost(node_id)
+
+    def _greeted(self, node_id: NodeId) -> None:
+        self.greeted(node_id)
+
+    def _start(self, peer: Peer) -> None:
+        if self._group is not None:
+            task = self._group.create_task(peer.run(), name=f"stream to {peer.node_id}")
+            self._tasks[peer.node_id] = task

@@ -1,0 +1,87 @@
+"""How nodes sign their votes: with the keys by which they prove themselves to each other."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Final
+
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from twinledger.consensus import NodeId
+from twinledger.credentials.channels import Credential
+from twinledger.credentials.transport_certificates import private_key, public_key
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.names import owner_of
+from twinledger.node.peers.node_records import NodeRecords
+
+SIGNATURE_BYTES_MAX: Final = 72
+"""Of ECDSA P-256, DER."""
+
+_DOMAIN: Final = b"twinledger/v1/vote\x00"
+_ALGORITHM: Final = ec.ECDSA(hashes.SHA256())
+
+
+@dataclass(frozen=True, slots=True)
+class NodeSignatures:
+    """Signs with the oldest key of this node's record; verifies by the records of others.
+
+    Who was away while this node changed its certificate knows the old one only, and believes it for
+    as long as it counts.
+    """
+
+    chain_id: bytes
+    records: NodeRecords
+    held: Callable[[], Sequence[Credential]]
+
+    def sign(self, statement: bytes) -> bytes:
+        """Return this node's signature."""
+        return sign_with(self.records.shown(self.held())[-1], self.chain_id, statement)
+
+    def verify(self, node: NodeId, statement: bytes, signature: bytes) -> bool:
+        """Whether a node signed this with a key of its record; this node, with one that it shows.
+
+        Its own record may be behind its keys, and its own vote be needed for the leader that will
+        bring it the block.
+        """
+        record = self.records.nodes.get(node)
+        certificates = {each.der for each in record.certificates} if record else set()
+        if record and node == self.records.own_id:
+            certificates |= {each.certificate for each in self.records.shown(self.held())}
+        signed = _DOMAIN + self.chain_id + statement
+        return any(_verifies(each, signature, signed) for each in certificates)
+
+    def owner(self, node: NodeId) -> str:
+        """Return the member whose node it is."""
+        return owner_of(node)
+
+
+def sign_with(own: Credential, chain_id: bytes, statement: bytes) -> bytes:
+    """Return the signature of a node that shows this certificate."""
+    return _private_key(own.key).sign(_DOMAIN + chain_id + statement, _ALGORITHM)
+
+
+def _verifies(certificate: bytes, signature: bytes, signed: bytes) -> bool:
+    key = _public_key(certificate)
+    if key is None:
+        return False
+    try:
+        key.verify(signature, signed, _ALGORITHM)
+    except InvalidSignature:
+        return False
+    return True
+
+
+@lru_cache(maxsize=16)
+def _private_key(pem: bytes) -> ec.EllipticCurvePrivateKey:
+    return private_key(pem)
+
+
+@lru_cache(maxsize=1_024)
+def _public_key(certificate: bytes) -> ec.EllipticCurvePublicKey | None:
+    """The key of a certificate; None where members put something else into the ledger."""
+    try:
+        return public_key(certificate)
+    except LedgerError:
+        return None
