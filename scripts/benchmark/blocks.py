@@ -43,9 +43,9 @@ from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer, parse, sign
-from twinledger.storage.chain_records import STATE_PREFIX
-from twinledger.storage.damage import REBUILD_CHAIN
-from twinledger.storage.database import Database
+from twinledger.storage.chain.records import STATE_PREFIX
+from twinledger.storage.disk.damage import REBUILD_CHAIN
+from twinledger.storage.disk.database import Database
 from twinledger.twins.policy import Policy, policy_key
 from twinledger.v1.operation_pb2 import Operation
 

@@ -31,8 +31,8 @@ from twinledger.ledger.operations import Section
 from twinledger.ledger.state_tree import TreeUpdate
 from twinledger.ledger.state_tree_page import EMPTY, Branch, Page, PageKey
 from twinledger.ledger.transaction import TransactionId
-from twinledger.storage.chain_store import ChainStore
-from twinledger.storage.log_store import LogStore
+from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.log.store import LogStore
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import Origin, Twin, encode_property
 from twinledger.twins.state_keys import property_key, twin_key

@@ -40,7 +40,7 @@ from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.certifying import wire as heads_wire
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.peers.vote_signatures import sign_with
-from twinledger.storage.snapshot_format import CHUNK_BYTES, Manifest, chunk_hash
+from twinledger.storage.snapshots.format import CHUNK_BYTES, Manifest, chunk_hash
 from twinledger.twins.state_keys import twin_key
 from twinledger.v1 import ledger_service_pb2
 from twinledger.v1 import peer_service_pb2 as pb

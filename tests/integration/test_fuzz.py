@@ -28,7 +28,7 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import Limits
 from twinledger.node.calls.methods import TRANSACTIONS
 from twinledger.node.peers.transport import PROTOCOL_VERSION
-from twinledger.storage.chain_store import MAX_SNAPSHOTS
+from twinledger.storage.chain.store import MAX_SNAPSHOTS
 from twinledger.v1 import ledger_service_pb2, operator_service_pb2, peer_service_pb2
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub

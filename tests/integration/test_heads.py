@@ -31,7 +31,7 @@ from twinledger.ledger.checkpoint import origin_of
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Section
 from twinledger.storage import DataFolder, HeadMark
-from twinledger.storage.chain_records import STATE_PREFIX
+from twinledger.storage.chain.records import STATE_PREFIX
 from twinledger.twins.state_keys import property_key
 
 CALLS = 16

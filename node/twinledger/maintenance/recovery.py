@@ -45,12 +45,12 @@ from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.builder import Builder
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.storage import DataFolder, Stores
-from twinledger.storage.disk_room import RESERVE_BYTES
-from twinledger.storage.folder_copy import opened_copy
-from twinledger.storage.log_check import followers
-from twinledger.storage.log_records import Position
-from twinledger.storage.snapshot_files import SnapshotFiles
-from twinledger.storage.snapshot_switch import begin_with
+from twinledger.storage.disk.room import RESERVE_BYTES
+from twinledger.storage.folder.copy import opened_copy
+from twinledger.storage.log.check import followers
+from twinledger.storage.log.records import Position
+from twinledger.storage.snapshots.files import SnapshotFiles
+from twinledger.storage.snapshots.switch import begin_with
 
 _PAGE_BYTES: Final = 4 << 20
 _WRITTEN_AT_ONCE: Final = 200

@@ -21,7 +21,7 @@ from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.maintenance.certificate_rotation import owner, record_of, send, usual_passphrase
 from twinledger.node.configuration import Configuration
-from twinledger.storage.head_mark import NextSigner
+from twinledger.storage.heads.mark import NextSigner
 
 _TAKEN_SECONDS: Final = 60.0
 _SILENT_SECONDS: Final = 10.0

@@ -7,7 +7,7 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field, RootModel, StringConstraints, ValidationError
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.chain_store import KEPT_HEIGHTS
+from twinledger.storage.chain.store import KEPT_HEIGHTS
 
 Address = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9.\-\[\]:]+:[0-9]{1,5}$")]
 

@@ -22,18 +22,18 @@ and ``set_certificates`` (the changes of who certifies).
 ``docs/operations/storage.md`` is the operator's side.
 """
 
-from twinledger.storage.chain_proofs import ChainProofs, ProvenLeaf, ProvenTwin, ProvenValue
-from twinledger.storage.chain_reader import ChainReader, StoredBlock
-from twinledger.storage.chain_records import Location, UpdatePlace
-from twinledger.storage.chain_store import ChainSnapshot, ChainStore
-from twinledger.storage.data_folder import DataFolder, Stores
-from twinledger.storage.disk_room import DiskRoom
-from twinledger.storage.failure import OutOfFiles, StorageFailure
-from twinledger.storage.head_book import HeadBook
-from twinledger.storage.head_mark import HeadMark, SignedMark
-from twinledger.storage.last_exit import LastExit
-from twinledger.storage.log_store import LogStore
-from twinledger.storage.peer_memory import PeerMemory, Shown
+from twinledger.storage.chain.proofs import ChainProofs, ProvenLeaf, ProvenTwin, ProvenValue
+from twinledger.storage.chain.reader import ChainReader, StoredBlock
+from twinledger.storage.chain.records import Location, UpdatePlace
+from twinledger.storage.chain.store import ChainSnapshot, ChainStore
+from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
+from twinledger.storage.disk.room import DiskRoom
+from twinledger.storage.folder.data_folder import DataFolder, Stores
+from twinledger.storage.folder.last_exit import LastExit
+from twinledger.storage.folder.peer_memory import PeerMemory, Shown
+from twinledger.storage.heads.book import HeadBook
+from twinledger.storage.heads.mark import HeadMark, SignedMark
+from twinledger.storage.log.store import LogStore
 
 __all__ = [
     "ChainProofs",

@@ -16,16 +16,16 @@ from twinledger.consortium.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import is_name, shown
 from twinledger.storage.backup_folder import BackupFolder, backup_invalid, check_follows
-from twinledger.storage.data_folder import DataFolder, Stores
-from twinledger.storage.disk_room import RESERVE_BYTES
-from twinledger.storage.failure import os_failure
-from twinledger.storage.folder_copy import opened_copy, refuse_within
-from twinledger.storage.head_book import HeadBook
-from twinledger.storage.head_records import size_of
-from twinledger.storage.log_records import Position, encode_entry, entry_key
-from twinledger.storage.set_certificates import encode_certificates, read_certificates
-from twinledger.storage.snapshot_files import SnapshotFolder
-from twinledger.storage.snapshot_switch import begin_with
+from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.room import RESERVE_BYTES
+from twinledger.storage.folder.copy import opened_copy, refuse_within
+from twinledger.storage.folder.data_folder import DataFolder, Stores
+from twinledger.storage.heads.book import HeadBook
+from twinledger.storage.heads.records import size_of
+from twinledger.storage.log.records import Position, encode_entry, entry_key
+from twinledger.storage.snapshots.files import SnapshotFolder
+from twinledger.storage.snapshots.set_certificates import encode_certificates, read_certificates
+from twinledger.storage.snapshots.switch import begin_with
 
 _PAGE_BYTES: Final = 4 << 20
 _WRITTEN_AT_ONCE: Final = 200

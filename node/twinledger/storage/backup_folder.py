@@ -18,17 +18,17 @@ from typing import Final
 from twinledger.consensus import Entry, entry_hash
 from twinledger.consortium.genesis import chain_id
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.durable_file import write_durably
-from twinledger.storage.failure import os_failure
-from twinledger.storage.head_records import size_of
-from twinledger.storage.log_records import Position, entry_of
-from twinledger.storage.set_certificates import (
+from twinledger.storage.disk.durable_file import write_durably
+from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.heads.records import size_of
+from twinledger.storage.log.records import Position, entry_of
+from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.storage.snapshots.format import Pair, chunk_hash, decode_chunk, encode_chunks
+from twinledger.storage.snapshots.set_certificates import (
     decode_certificates,
     read_certificates,
     write_certificates,
 )
-from twinledger.storage.snapshot_files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshot_format import Pair, chunk_hash, decode_chunk, encode_chunks
 
 _DIGITS: Final = 20
 

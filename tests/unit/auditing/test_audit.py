@@ -15,7 +15,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.auditing.findings import Finding, Report
 from twinledger.storage import DataFolder
-from twinledger.storage.chain_records import (
+from twinledger.storage.chain.records import (
     APPLIED_KEY,
     encode_height,
     header_key,
@@ -23,8 +23,8 @@ from twinledger.storage.chain_records import (
     transaction_key,
     update_key,
 )
-from twinledger.storage.chain_tree_records import OLDEST_KEY
-from twinledger.storage.log_records import entry_key
+from twinledger.storage.chain.tree_records import OLDEST_KEY
+from twinledger.storage.log.records import entry_key
 
 
 def edit(folder: Path, store: str, key: bytes, change: Callable[[bytes], bytes | None]) -> None:

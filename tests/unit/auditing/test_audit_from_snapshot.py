@@ -12,15 +12,15 @@ from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.consensus import Index
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage import DataFolder
-from twinledger.storage.chain_records import (
+from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
     header_key,
     receipts_key,
     update_key,
 )
-from twinledger.storage.log_records import entry_key
-from twinledger.storage.snapshot_files import SnapshotFolder
-from twinledger.storage.snapshot_switch import commit_switch, prepare_switch
+from twinledger.storage.log.records import entry_key
+from twinledger.storage.snapshots.files import SnapshotFolder
+from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
 
 LIFETIME_US = 10 * BLOCK_US
 

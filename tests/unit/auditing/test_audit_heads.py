@@ -20,11 +20,11 @@ from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.auditing.damage import damages
 from twinledger.maintenance.auditing.drill import exercise
 from twinledger.storage import ChainProofs
-from twinledger.storage.folder_copy import copy_folder
-from twinledger.storage.head_mark import HeadMark, SignedMark
-from twinledger.storage.head_records import NEWEST_KEY, change_key, members_key
-from twinledger.storage.set_certificates import read_certificates, write_certificates
-from twinledger.storage.snapshot_files import SnapshotFolder
+from twinledger.storage.folder.copy import copy_folder
+from twinledger.storage.heads.mark import HeadMark, SignedMark
+from twinledger.storage.heads.records import NEWEST_KEY, change_key, members_key
+from twinledger.storage.snapshots.files import SnapshotFolder
+from twinledger.storage.snapshots.set_certificates import read_certificates, write_certificates
 
 HEIGHT = 30
 LIAR = SigningKey.load(b"liar".ljust(32, b"."))

@@ -21,10 +21,10 @@ from twinledger.ledger.keys import SigningKey
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.recovery import begin_folder, survivor
 from twinledger.storage import ChainProofs
-from twinledger.storage.chain_records import header_key, receipts_key
-from twinledger.storage.head_mark import HeadMark, SignedMark
-from twinledger.storage.head_records import NEWEST_KEY, change_key, members_key
-from twinledger.storage.log_records import entry_key
+from twinledger.storage.chain.records import header_key, receipts_key
+from twinledger.storage.heads.mark import HeadMark, SignedMark
+from twinledger.storage.heads.records import NEWEST_KEY, change_key, members_key
+from twinledger.storage.log.records import entry_key
 
 FORK = 20
 OPENING = FORK + 1

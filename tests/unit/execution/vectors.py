@@ -41,14 +41,14 @@ from twinledger.ledger.read_token import ReadToken, make_token
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.state_prover import prove
 from twinledger.ledger.transaction import parse, sign
-from twinledger.storage.chain_records import (
+from twinledger.storage.chain.records import (
     UpdatePlace,
     block_updates_key,
     encode_block_updates,
     header_key,
 )
-from twinledger.storage.set_certificates import encode_certificates
-from twinledger.storage.snapshot_format import Manifest, chunk_hash, encode_chunks, kind_of
+from twinledger.storage.snapshots.format import Manifest, chunk_hash, encode_chunks, kind_of
+from twinledger.storage.snapshots.set_certificates import encode_certificates
 from twinledger.twins.reading import load_twin
 
 VALUES: list[CanonicalValue] = [

@@ -17,8 +17,8 @@ from twinledger.maintenance.live_backup import Taking
 from twinledger.node.snapshots.backup import MAX_BACKUPS, BackingUp
 from twinledger.storage.backup import restore_backup, write_backup
 from twinledger.storage.backup_folder import BackupFolder
-from twinledger.storage.set_certificates import read_certificates
-from twinledger.storage.snapshot_format import CHUNK_BYTES
+from twinledger.storage.snapshots.format import CHUNK_BYTES
+from twinledger.storage.snapshots.set_certificates import read_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 

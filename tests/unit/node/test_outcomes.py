@@ -22,8 +22,8 @@ from twinledger.node.ordering.submission import Submission, settled
 from twinledger.node.pieces import PIECE
 from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.turns import Account
-from twinledger.storage.chain_reader import ChainReader
-from twinledger.storage.chain_records import Location
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.records import Location
 
 
 async def nothing(_: Sequence[Location]) -> Sequence[Any]:

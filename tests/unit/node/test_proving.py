@@ -41,7 +41,7 @@ from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
-from twinledger.storage.chain_proofs import ChainProofs
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.v1 import ledger_service_pb2 as pb
 
 DEVICE, OTHER = signer("maker/sensor"), signer("maker/other")

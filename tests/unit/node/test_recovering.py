@@ -34,7 +34,7 @@ from twinledger.maintenance.recovery_files import check_unused, make_draft
 from twinledger.node.ordering.governor import Judge
 from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.storage import ChainProofs, DataFolder
-from twinledger.storage.folder_record import decode_boot
+from twinledger.storage.folder.record import decode_boot
 
 FORK, END = 20, 30
 FRESH = NodeId("utility-2")

@@ -6,9 +6,9 @@ import pytest
 
 from scripts.benchmark.chain import Chain
 from twinledger.consensus import Index
-from twinledger.storage.log_records import Position
-from twinledger.storage.snapshot_content import take_snapshot
-from twinledger.storage.snapshot_files import SnapshotFiles
+from twinledger.storage.log.records import Position
+from twinledger.storage.snapshots.content import take_snapshot
+from twinledger.storage.snapshots.files import SnapshotFiles
 
 
 def snapshot_of(chain: Chain) -> SnapshotFiles:

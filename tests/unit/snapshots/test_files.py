@@ -7,8 +7,8 @@ import pytest
 
 from tests.unit.snapshots.test_install import MANIFEST, written
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.snapshot_files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshot_format import CHUNK_BYTES, Manifest
+from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.storage.snapshots.format import CHUNK_BYTES, Manifest
 
 PAIRS = [(b"h%03d" % n, bytes([n]) * (CHUNK_BYTES // 2)) for n in range(6)]
 

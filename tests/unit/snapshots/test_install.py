@@ -23,7 +23,7 @@ from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import sign
 from twinledger.storage import ChainProofs
-from twinledger.storage.chain_records import (
+from twinledger.storage.chain.records import (
     UpdatePlace,
     block_updates_key,
     decode_block_updates,
@@ -31,13 +31,13 @@ from twinledger.storage.chain_records import (
     header_key,
     receipts_key,
 )
-from twinledger.storage.chain_store import ChainStore
-from twinledger.storage.damage import REBUILD_CHAIN
-from twinledger.storage.database import Database
-from twinledger.storage.no_bodies import NoBodies
-from twinledger.storage.snapshot_content import remembered
-from twinledger.storage.snapshot_files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshot_format import (
+from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.disk.damage import REBUILD_CHAIN
+from twinledger.storage.disk.database import Database
+from twinledger.storage.log.no_bodies import NoBodies
+from twinledger.storage.snapshots.content import remembered
+from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.storage.snapshots.format import (
     CHUNK_BYTES,
     Manifest,
     Pair,
@@ -45,7 +45,7 @@ from twinledger.storage.snapshot_format import (
     kind_of,
     read_chunks,
 )
-from twinledger.storage.snapshot_install import _batches, install_chain
+from twinledger.storage.snapshots.install import _batches, install_chain
 from twinledger.v1.operation_pb2 import Operation
 
 Records = dict[bytes, bytes]

@@ -23,15 +23,15 @@ from twinledger.proofs.builder import Builder
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.proofs.verify import verify
 from twinledger.storage import ChainProofs, DataFolder, Stores
-from twinledger.storage.set_certificates import (
+from twinledger.storage.chain.set_changes import set_changes
+from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.storage.snapshots.set_certificates import (
     CERTIFICATES_NAME,
     decode_certificates,
     encode_certificates,
     write_certificates,
 )
-from twinledger.storage.set_changes import set_changes
-from twinledger.storage.snapshot_files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshot_switch import commit_switch, prepare_switch
+from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
 
 CHANGES = (11, 25)
 HEIGHT = 40

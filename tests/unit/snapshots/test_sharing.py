@@ -8,8 +8,8 @@ import pytest
 from scripts.benchmark.chain import BLOCK_US, Chain
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_install import installed
-from twinledger.storage import snapshot_format
-from twinledger.storage.snapshot_files import SnapshotFiles
+from twinledger.storage.snapshots import format as snapshot_format
+from twinledger.storage.snapshots.files import SnapshotFiles
 
 
 @pytest.fixture(autouse=True)

@@ -15,12 +15,13 @@ from tests.unit.snapshots.test_install import flip, remade
 from twinledger.consensus import HardState, Index, Persist, Term
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.snapshots.fetching import SnapshotFetching
-from twinledger.storage import DataFolder, snapshot_switch
-from twinledger.storage.chain_records import receipts_key
-from twinledger.storage.log_records import Position
-from twinledger.storage.log_store import LogStore
-from twinledger.storage.snapshot_files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshot_switch import commit_switch, prepare_switch
+from twinledger.storage import DataFolder
+from twinledger.storage.chain.records import receipts_key
+from twinledger.storage.log.records import Position
+from twinledger.storage.log.store import LogStore
+from twinledger.storage.snapshots import switch as snapshot_switch
+from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
 
 VOTE = HardState(Term(7), NODE)
 

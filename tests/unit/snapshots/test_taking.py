@@ -27,8 +27,8 @@ from twinledger.node.services.peer_service import PeerService
 from twinledger.node.services.updates import Updates
 from twinledger.node.snapshots.taking import SnapshotTaking
 from twinledger.storage import ChainProofs
-from twinledger.storage.snapshot_content import remembered
-from twinledger.storage.snapshot_files import SnapshotFolder
+from twinledger.storage.snapshots.content import remembered
+from twinledger.storage.snapshots.files import SnapshotFolder
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1.operator_service_pb2 import BackupRequest
 from twinledger.v1.peer_service_pb2 import FetchSnapshotRequest, PeerHello

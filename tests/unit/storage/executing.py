@@ -14,8 +14,8 @@ from twinledger.ledger.receipt import Event, EventKind, Outcome, Receipt
 from twinledger.ledger.state_tree import TreeUpdate, update
 from twinledger.ledger.state_tree_page import Branch
 from twinledger.ledger.transaction import TransactionId
-from twinledger.storage.chain_store import ChainStore
-from twinledger.storage.log_store import LogStore
+from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.log.store import LogStore
 
 Writes = Mapping[bytes, bytes | None]
 

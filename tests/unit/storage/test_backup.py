@@ -23,8 +23,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.storage import DataFolder
 from twinledger.storage.backup import restore_backup, write_backup
-from twinledger.storage.head_records import size_of
-from twinledger.storage.set_certificates import read_certificates
+from twinledger.storage.heads.records import size_of
+from twinledger.storage.snapshots.set_certificates import read_certificates
 
 NEW = NodeId("utility-2")
 

@@ -12,8 +12,8 @@ from tests.unit.storage.power import PowerSupply, flip_bit, newest
 from tests.unit.storage.writing import create_log
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.storage.chain_records import APPLIED_KEY, header_key, receipts_key
-from twinledger.storage.log_store import LogStore
+from twinledger.storage.chain.records import APPLIED_KEY, header_key, receipts_key
+from twinledger.storage.log.store import LogStore
 
 
 @pytest.fixture

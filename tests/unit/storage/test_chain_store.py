@@ -10,10 +10,10 @@ from tests.unit.storage.writing import create_log, open_log
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import StateReader
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage import chain_store
-from twinledger.storage.chain_records import Location, UpdatePlace, after_prefix
-from twinledger.storage.chain_store import ChainStore
-from twinledger.storage.database import Changes, Database
+from twinledger.storage.chain import store as chain_store
+from twinledger.storage.chain.records import Location, UpdatePlace, after_prefix
+from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.disk.database import Changes, Database
 
 
 @pytest.fixture

@@ -16,16 +16,16 @@ from twinledger.ledger.history_tree import Place
 from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.state_proof import verify_absence, verify_presence
 from twinledger.ledger.state_tree_page import EMPTY_PAGE, PageKey
-from twinledger.storage.chain_proofs import ChainProofs
-from twinledger.storage.chain_records import STATE_PREFIX
-from twinledger.storage.chain_tree_records import (
+from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.storage.chain.records import STATE_PREFIX
+from twinledger.storage.chain.tree_records import (
     OLDEST_KEY,
     history_key,
     page_key,
     replaced_key,
     stale_key,
 )
-from twinledger.storage.chain_trees import PageCache
+from twinledger.storage.chain.trees import PageCache
 
 KEPT = 4
 State = dict[bytes, bytes]

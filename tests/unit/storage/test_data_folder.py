@@ -16,13 +16,13 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.genesis import Genesis
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage import data_folder as data_folder_module
-from twinledger.storage import durable_file
-from twinledger.storage.data_folder import DataFolder
-from twinledger.storage.disk_room import DiskRoom
-from twinledger.storage.failure import StorageFailure
-from twinledger.storage.folder_record import FolderRecord, encode_folder
-from twinledger.storage.last_exit import LastExit
+from twinledger.storage.disk import durable_file
+from twinledger.storage.disk.failure import StorageFailure
+from twinledger.storage.disk.room import DiskRoom
+from twinledger.storage.folder import data_folder as data_folder_module
+from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.folder.last_exit import LastExit
+from twinledger.storage.folder.record import FolderRecord, encode_folder
 
 GENESIS = two_members().raw
 RESERVE = 1 << 20

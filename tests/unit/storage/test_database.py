@@ -9,10 +9,10 @@ import plyvel
 import pytest
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage import database as database_module
-from twinledger.storage.damage import REPLACE_NODE
-from twinledger.storage.database import Database
-from twinledger.storage.failure import FailureExit, StorageFailure
+from twinledger.storage.disk import database as database_module
+from twinledger.storage.disk.damage import REPLACE_NODE
+from twinledger.storage.disk.database import Database
+from twinledger.storage.disk.failure import FailureExit, StorageFailure
 
 CACHE = 1 << 20
 
@@ -80,8 +80,8 @@ def test_after_a_failed_write_nothing_is_written_any_more(tmp_path: Path) -> Non
 FILE_TOO_LARGE = """
 import resource, sys
 from pathlib import Path
-from twinledger.storage.database import Database
-from twinledger.storage.failure import StorageFailure
+from twinledger.storage.disk.database import Database
+from twinledger.storage.disk.failure import StorageFailure
 
 database = Database(Path(sys.argv[1]), "", create=True, cache_bytes=1 << 20)
 resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
@@ -111,7 +111,7 @@ NO_MORE_FILES = """
 import resource, sys
 from pathlib import Path
 from twinledger.storage import OutOfFiles
-from twinledger.storage.database import WRITE_BUFFER_BYTES, Database
+from twinledger.storage.disk.database import WRITE_BUFFER_BYTES, Database
 
 database = Database(Path(sys.argv[1]), "", create=True, cache_bytes=1 << 20)
 before = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from twinledger.storage.disk_room import DiskRoom, free_bytes
-from twinledger.storage.failure import StorageFailure
+from twinledger.storage.disk.failure import StorageFailure
+from twinledger.storage.disk.room import DiskRoom, free_bytes
 
 RESERVE = 1_000_000
 MIN_FREE = 300_000

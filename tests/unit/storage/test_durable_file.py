@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from twinledger.storage.durable_file import write_durably
-from twinledger.storage.failure import StorageFailure
+from twinledger.storage.disk.durable_file import write_durably
+from twinledger.storage.disk.failure import StorageFailure
 
 
 def test_content_is_synced_before_it_takes_the_name_and_the_name_after(

@@ -10,9 +10,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.evidence import Claim, Evidence, SignedHead
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.note import encode_note
-from twinledger.storage.database import Database
-from twinledger.storage.head_book import MAX_EVIDENCE, HeadBook
-from twinledger.storage.head_records import encode_seen
+from twinledger.storage.disk.database import Database
+from twinledger.storage.heads.book import MAX_EVIDENCE, HeadBook
+from twinledger.storage.heads.records import encode_seen
 
 ORIGIN = f"twinledger/{'ab' * 32}"
 KEY = SigningKey.load(bytes(32))

@@ -12,7 +12,7 @@ from tests.unit.storage.writing import append, create_log, open_log, persist
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage import DataFolder, HeadMark, SignedMark
-from twinledger.storage.head_mark import NextSigner
+from twinledger.storage.heads.mark import NextSigner
 
 KEY = bytes(range(32))
 ORIGIN = f"twinledger/{'ab' * 32}/epoch-12"

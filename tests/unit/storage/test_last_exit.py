@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from twinledger.storage.failure import StorageFailure
-from twinledger.storage.last_exit import (
+from twinledger.storage.disk.failure import StorageFailure
+from twinledger.storage.folder.last_exit import (
     LastExit,
     prepare_last_exit,
     read_last_exit,

@@ -11,7 +11,7 @@ from tests.unit.storage.power import flip_bit, newest
 from tests.unit.storage.writing import append, create_log, open_log, persist, vote
 from twinledger.consensus import EntryKind, Index, Term, entry_hash, make_entry
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.log_records import (
+from twinledger.storage.log.records import (
     ANCHOR_KEY,
     STATE_KEY,
     configuration_key,

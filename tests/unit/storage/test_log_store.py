@@ -17,9 +17,9 @@ from tests.unit.storage.writing import (
 )
 from twinledger.consensus import Configuration, Index, LogReader, NodeId, Snapshot, Term
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.database import Changes
-from twinledger.storage.log_records import Position
-from twinledger.storage.log_store import RECENT_POSITIONS, LogStore
+from twinledger.storage.disk.database import Changes
+from twinledger.storage.log.records import Position
+from twinledger.storage.log.store import RECENT_POSITIONS, LogStore
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ import pytest
 
 from tests.unit.storage.power import flip_bit
 from twinledger.consensus import Index, Term
-from twinledger.storage.failure import StorageFailure
-from twinledger.storage.marker import Mark, Marker
+from twinledger.storage.disk.failure import StorageFailure
+from twinledger.storage.log.marker import Mark, Marker
 
 
 def mark(number: int) -> Mark:

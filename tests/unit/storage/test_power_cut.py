@@ -11,8 +11,8 @@ from tests.unit.storage.power import PowerSupply, newest, shorten
 from tests.unit.storage.writing import append, chain, create_log, open_log, persist, vote
 from twinledger.consensus import Entry, Index
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage import marker as marker_module
-from twinledger.storage.log_store import LogStore
+from twinledger.storage.log import marker as marker_module
+from twinledger.storage.log.store import LogStore
 
 
 @pytest.fixture

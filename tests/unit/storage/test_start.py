@@ -11,8 +11,8 @@ from scripts.benchmark.chain import Chain
 from twinledger.consensus import EntryKind, Index, Persist, Term, make_entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
-from twinledger.storage.database import View
-from twinledger.storage.log_records import entry_key
+from twinledger.storage.disk.database import View
+from twinledger.storage.log.records import entry_key
 
 Pair = tuple[bytes, bytes]
 

@@ -19,11 +19,11 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.state_proof import verify_absence, verify_presence
 from twinledger.ledger.state_tree_page import EMPTY_PAGE, Page, PageKey
 from twinledger.ledger.transaction import TransactionId
-from twinledger.storage.chain_proofs import ChainProofs
-from twinledger.storage.chain_records import STATE_PREFIX
-from twinledger.storage.chain_store import ChainStore
-from twinledger.storage.chain_tree_records import page_key, replaced_key
-from twinledger.storage.log_store import LogStore
+from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.storage.chain.records import STATE_PREFIX
+from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.chain.tree_records import page_key, replaced_key
+from twinledger.storage.log.store import LogStore
 from twinledger.twins.records import Twin
 from twinledger.twins.tree import TwinLeaf
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_leaf

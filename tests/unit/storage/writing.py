@@ -14,7 +14,7 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
-from twinledger.storage.log_store import LogStore
+from twinledger.storage.log.store import LogStore
 
 GENESIS_HASH = bytes(range(32))
 

@@ -23,26 +23,26 @@ from twinledger.maintenance.auditing.findings import Finding, Findings, Report
 from twinledger.maintenance.auditing.heads import certificate_faults, head_faults, mark_faults
 from twinledger.maintenance.auditing.replay import Replay
 from twinledger.maintenance.auditing.tolerance import Tolerance, tree_faults
-from twinledger.storage.chain_records import (
+from twinledger.storage.chain.records import (
     APPLIED_KEY,
     RECEIPTS_FROM_KEY,
     decode_height,
     receipts_key,
 )
-from twinledger.storage.chain_store import KEPT_HEIGHTS
-from twinledger.storage.chain_tree_records import OLDEST_KEY
-from twinledger.storage.damage import REBUILD_CHAIN, REPLACE_NODE
-from twinledger.storage.database import Database, View
-from twinledger.storage.folder_copy import copy_folder, held, work_folder
-from twinledger.storage.folder_record import FolderRecord, decode_boot, decode_folder
-from twinledger.storage.head_records import MOVE_HEADS
-from twinledger.storage.log_check import BEYOND_EVERY_INDEX, check_mark, checked_entries
-from twinledger.storage.log_records import LogState, Position
-from twinledger.storage.log_store import read_fixed_records
-from twinledger.storage.marker import Marker
-from twinledger.storage.set_certificates import read_certificates
-from twinledger.storage.snapshot_files import SnapshotFolder
-from twinledger.storage.snapshot_format import Manifest
+from twinledger.storage.chain.store import KEPT_HEIGHTS
+from twinledger.storage.chain.tree_records import OLDEST_KEY
+from twinledger.storage.disk.damage import REBUILD_CHAIN, REPLACE_NODE
+from twinledger.storage.disk.database import Database, View
+from twinledger.storage.folder.copy import copy_folder, held, work_folder
+from twinledger.storage.folder.record import FolderRecord, decode_boot, decode_folder
+from twinledger.storage.heads.records import MOVE_HEADS
+from twinledger.storage.log.check import BEYOND_EVERY_INDEX, check_mark, checked_entries
+from twinledger.storage.log.marker import Marker
+from twinledger.storage.log.records import LogState, Position
+from twinledger.storage.log.store import read_fixed_records
+from twinledger.storage.snapshots.files import SnapshotFolder
+from twinledger.storage.snapshots.format import Manifest
+from twinledger.storage.snapshots.set_certificates import read_certificates
 
 Progress = Callable[[int, int], None]
 """Told the height reached and the last one, now and then."""

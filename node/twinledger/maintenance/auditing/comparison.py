@@ -7,8 +7,8 @@ from typing import Final
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.findings import Finding
 from twinledger.maintenance.auditing.tolerance import Tolerance
-from twinledger.storage.database import View
-from twinledger.storage.record_names import name_record
+from twinledger.storage.chain.record_names import name_record
+from twinledger.storage.disk.database import View
 
 _BEYOND_EVERY_KEY: Final = b"\xff"
 _STATE: Final = b"s"

@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.maintenance.auditing.heads import name_head_record
-from twinledger.storage.damage import REPLACE_NODE
-from twinledger.storage.database import Database, View
-from twinledger.storage.head_records import EVIDENCE_PREFIX, NEWEST_KEY, SEEN_PREFIX
-from twinledger.storage.record_names import name_record
-from twinledger.storage.set_certificates import CERTIFICATES_NAME
+from twinledger.storage.chain.record_names import name_record
+from twinledger.storage.disk.damage import REPLACE_NODE
+from twinledger.storage.disk.database import Database, View
+from twinledger.storage.heads.records import EVIDENCE_PREFIX, NEWEST_KEY, SEEN_PREFIX
+from twinledger.storage.snapshots.set_certificates import CERTIFICATES_NAME
 
 ADVICE: Final = {
     "peers.json": "advice: without it the node learns anew what others have shown",

@@ -8,8 +8,8 @@ from pathlib import Path
 from twinledger.ledger.errors import LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.auditing.damage import Damage, damages
-from twinledger.storage.data_folder import DataFolder
-from twinledger.storage.folder_copy import copy_folder, held, work_folder
+from twinledger.storage.folder.copy import copy_folder, held, work_folder
+from twinledger.storage.folder.data_folder import DataFolder
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,10 +16,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.evidence import check_evidence
 from twinledger.ledger.history_tree import root
 from twinledger.maintenance.auditing.findings import Finding
-from twinledger.storage.chain_reader import ChainReader
-from twinledger.storage.database import View
-from twinledger.storage.head_mark import HeadMark
-from twinledger.storage.head_records import (
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.set_changes import check_certified, set_changes
+from twinledger.storage.disk.database import View
+from twinledger.storage.heads.mark import HeadMark
+from twinledger.storage.heads.records import (
     CHANGE_PREFIX,
     EVIDENCE_PREFIX,
     MEMBERS_PREFIX,
@@ -32,7 +33,6 @@ from twinledger.storage.head_records import (
     number_of,
     size_of,
 )
-from twinledger.storage.set_changes import check_certified, set_changes
 
 _STORE: Final = "heads"
 _NUMBERED_BYTES: Final = 9

@@ -20,12 +20,12 @@ from twinledger.execution.execute import (
 )
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.execution.results import Execution, Ordered, Parent
-from twinledger.storage.chain_store import ChainStore
-from twinledger.storage.damage import REBUILD_CHAIN
-from twinledger.storage.database import Database
-from twinledger.storage.no_bodies import NoBodies
-from twinledger.storage.snapshot_files import SnapshotFiles
-from twinledger.storage.snapshot_install import install_chain
+from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.disk.damage import REBUILD_CHAIN
+from twinledger.storage.disk.database import Database
+from twinledger.storage.log.no_bodies import NoBodies
+from twinledger.storage.snapshots.files import SnapshotFiles
+from twinledger.storage.snapshots.install import install_chain
 
 _CACHE_BYTES: Final = 32 << 20
 _AHEAD: Final = 32

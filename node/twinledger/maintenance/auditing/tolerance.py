@@ -16,19 +16,19 @@ from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.receipt import decode_refusals
 from twinledger.ledger.state_tree_page import Page
 from twinledger.maintenance.auditing.findings import Finding
-from twinledger.storage.chain_proofs import ChainProofs
-from twinledger.storage.chain_reader import ChainReader
-from twinledger.storage.chain_records import (
+from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.record_names import name_record
+from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
     decode_list,
     decode_receipts,
     header_key,
 )
-from twinledger.storage.chain_tree_records import OLDEST_KEY, page_key, read_page_key
-from twinledger.storage.chain_trees import PageCache
-from twinledger.storage.database import View
-from twinledger.storage.no_bodies import NoBodies
-from twinledger.storage.record_names import name_record
+from twinledger.storage.chain.tree_records import OLDEST_KEY, page_key, read_page_key
+from twinledger.storage.chain.trees import PageCache
+from twinledger.storage.disk.database import View
+from twinledger.storage.log.no_bodies import NoBodies
 from twinledger.twins.state_keys import leaf_place
 
 _PAGE, _STALE = b"n", b"g"

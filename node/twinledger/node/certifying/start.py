@@ -17,7 +17,7 @@ from twinledger.ledger.checkpoint import origin_of
 from twinledger.ledger.evidence import decode_evidence
 from twinledger.node.foundation import Foundation
 from twinledger.storage import ChainStore, HeadBook
-from twinledger.storage.head_records import size_of
+from twinledger.storage.heads.records import size_of
 
 logger = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.submission import Outcome, Settled, Standing, Submission, Waiting
 from twinledger.node.pieces import PIECE
 from twinledger.node.turns import Account
-from twinledger.storage.chain_records import Location
+from twinledger.storage.chain.records import Location
 from twinledger.v1 import ledger_service_pb2 as pb
 
 Settle = Callable[[Sequence[Location]], Awaitable[Sequence[Settled]]]

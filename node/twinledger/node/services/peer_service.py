@@ -53,7 +53,7 @@ from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.services.proof_answers import ProofAnswers
 from twinledger.node.services.rendering import error_message
-from twinledger.storage.snapshot_files import SnapshotFolder
+from twinledger.storage.snapshots.files import SnapshotFolder
 from twinledger.v1 import peer_service_pb2 as pb
 
 FETCHES_MAX: Final = 2

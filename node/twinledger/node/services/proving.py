@@ -17,8 +17,8 @@ from twinledger.proofs.builder import Builder, too_large
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
 from twinledger.proofs.change_paths import ChangePaths
 from twinledger.storage import ChainReader, ChainStore
-from twinledger.storage.chain_proofs import ChainProofs, ProvenLeaf, ProvenTwin, ProvenValue
-from twinledger.storage.chain_records import Location, UpdatePlace
+from twinledger.storage.chain.proofs import ChainProofs, ProvenLeaf, ProvenTwin, ProvenValue
+from twinledger.storage.chain.records import Location, UpdatePlace
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

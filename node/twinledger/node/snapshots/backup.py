@@ -16,10 +16,10 @@ from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.gate import Gate
 from twinledger.storage import Stores
-from twinledger.storage.log_records import encode_entry, entry_key
-from twinledger.storage.set_certificates import encode_certificates
-from twinledger.storage.snapshot_files import SnapshotFolder
-from twinledger.storage.snapshot_format import CHUNK_BYTES, encode_chunks
+from twinledger.storage.log.records import encode_entry, entry_key
+from twinledger.storage.snapshots.files import SnapshotFolder
+from twinledger.storage.snapshots.format import CHUNK_BYTES, encode_chunks
+from twinledger.storage.snapshots.set_certificates import encode_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 MAX_BACKUPS: Final = 2

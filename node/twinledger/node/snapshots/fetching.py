@@ -19,11 +19,11 @@ from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.transport import Peer
 from twinledger.node.snapshots.certifying import check_certified
 from twinledger.storage import DataFolder, OutOfFiles, StorageFailure
-from twinledger.storage.set_certificates import write_certificates
-from twinledger.storage.snapshot_files import SnapshotFiles
-from twinledger.storage.snapshot_format import Manifest, snapshot_invalid
-from twinledger.storage.snapshot_offer import matches
-from twinledger.storage.snapshot_switch import commit_switch, prepare_switch
+from twinledger.storage.snapshots.files import SnapshotFiles
+from twinledger.storage.snapshots.format import Manifest, snapshot_invalid
+from twinledger.storage.snapshots.offer import matches
+from twinledger.storage.snapshots.set_certificates import write_certificates
+from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
 from twinledger.v1.peer_service_pb2 import FetchSnapshotResponse
 
 _PAUSE_S: Final = 0.5

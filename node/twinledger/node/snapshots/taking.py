@@ -16,12 +16,12 @@ from typing import Final
 from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage import ChainSnapshot, ChainStore, HeadBook, LogStore, OutOfFiles
-from twinledger.storage.log_records import Position
-from twinledger.storage.set_certificates import write_certificates
-from twinledger.storage.snapshot_content import remembered, renewed_bytes, take_snapshot
-from twinledger.storage.snapshot_files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshot_format import Manifest
-from twinledger.storage.snapshot_offer import described, first_seen
+from twinledger.storage.log.records import Position
+from twinledger.storage.snapshots.content import remembered, renewed_bytes, take_snapshot
+from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.storage.snapshots.format import Manifest
+from twinledger.storage.snapshots.offer import described, first_seen
+from twinledger.storage.snapshots.set_certificates import write_certificates
 
 PRUNED_AT_ONCE: Final = 512
 """Blocks, so that nothing else waits long for the disk."""

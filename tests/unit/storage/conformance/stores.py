@@ -27,7 +27,7 @@ from twinledger.consensus import (
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.simulation.chance import source
 from twinledger.simulation.disk import Disk, StoreDamagedError
-from twinledger.storage.log_store import LogStore
+from twinledger.storage.log.store import LogStore
 
 
 class Tail(Enum):
