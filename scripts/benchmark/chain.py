@@ -17,7 +17,7 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member, Node, NodeCertificate, load_consortium
 from twinledger.consortium.node_changes import endorse_witness
 from twinledger.execution.execute import block_transactions, execute, genesis_block

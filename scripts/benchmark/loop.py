@@ -37,7 +37,7 @@ from twinledger.client.operations import (
     update_twin,
 )
 from twinledger.consensus import Append, Entry, EntryKind, Index, NodeId, Term, make_entry
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.nodes import Node
 from twinledger.credentials.channels import open_channel
 from twinledger.credentials.node_keys import NodeKeys

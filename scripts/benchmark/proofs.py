@@ -27,15 +27,15 @@ from twinledger.consortium.members import Member
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import certify, witness_set
 from twinledger.ledger.block import encode_body
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.node.services.proving import ProvenSnapshot
-from twinledger.proofs.builder import Builder
-from twinledger.proofs.change_paths import ChangePaths
+from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.change_paths import ChangePaths
+from twinledger.proofs.building.histories import history_claim, transaction_claim
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.history_builder import history_claim, transaction_claim
 from twinledger.proofs.standing import Standing
 from twinledger.proofs.verify import verify
 from twinledger.v1 import operation_pb2

@@ -25,12 +25,12 @@ from twinledger.execution.overlay import Overlay
 from twinledger.execution.results import Execution
 from twinledger.execution.trees import update_trees
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.merkle import EMPTY_ROOT
 from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.operations import Section
-from twinledger.ledger.state_tree import TreeUpdate
-from twinledger.ledger.state_tree_page import EMPTY, Branch, Page, PageKey
 from twinledger.ledger.transaction import TransactionId
+from twinledger.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.ledger.trees.state_tree import TreeUpdate
+from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.log.store import LogStore
 from twinledger.twins.reading import find_twin

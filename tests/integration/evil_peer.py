@@ -26,15 +26,15 @@ from twinledger.client import Identity
 from twinledger.client import operations as op
 from twinledger.consensus import Configuration, NodeId, Term
 from twinledger.consensus.mandate import Mandate, Statement, statement
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import open_channel
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code
-from twinledger.ledger.evidence import SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
+from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.certifying import wire as heads_wire

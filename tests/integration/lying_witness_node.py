@@ -4,9 +4,9 @@ import sys
 from hashlib import sha256
 from pathlib import Path
 
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import cosign
-from twinledger.ledger.evidence import SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import cosign
+from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.node.certifying import wire as heads_wire
 from twinledger.node.certifying.heads import Heads, Made
 from twinledger.node.main import run

@@ -17,7 +17,7 @@ from tests.integration.calling import calling_as
 from tests.transport_keys import channel
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member
 from twinledger.credentials.channels import Credential
 from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys

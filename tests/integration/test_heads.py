@@ -20,14 +20,14 @@ from tests.integration.accounts import (
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.records.chain import NodeStatus
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.witnesses import check_certificate, witness_set
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.status import view_nodes
 from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.checkpoint import origin_of
+from twinledger.ledger.heads.checkpoint import origin_of
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Section
 from twinledger.storage import DataFolder, HeadMark

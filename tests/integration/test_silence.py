@@ -23,7 +23,7 @@ from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.status import view_nodes
-from twinledger.ledger.note import SignedNote
+from twinledger.ledger.heads.note import SignedNote
 from twinledger.ledger.operations import Role
 
 SETTINGS = SLOW_TICKS | {"heads": {"sign_again_s": 0.5}}

@@ -42,8 +42,8 @@ from twinledger.client import operations as op
 from twinledger.client.access_operations import put_rule, rule
 from twinledger.client.proofs import TrustedHead
 from twinledger.consensus import Configuration, NodeId
-from twinledger.consortium.genesis import Genesis
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.genesis import Genesis
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.rules import default_quorum

@@ -20,10 +20,10 @@ from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import Node, witness_name
 from twinledger.consortium.storing import check_quorum, store
 from twinledger.ledger.canonical import MapForm
-from twinledger.ledger.checkpoint import origin_of
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.evidence import Evidence, check_evidence, decode_evidence
 from twinledger.ledger.governance_operations import SubmitEvidence
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.heads.evidence import Evidence, check_evidence, decode_evidence
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import SortedState, StateDraft, split_leaf
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from twinledger.consortium.files.strict_json import doubled
 from twinledger.consortium.members import Member
-from twinledger.consortium.strict_json import doubled
 from twinledger.ledger import names
 
 

@@ -20,10 +20,10 @@ from twinledger.consortium.storing import (
 )
 from twinledger.ledger import keys, names
 from twinledger.ledger.canonical import MapForm
-from twinledger.ledger.checkpoint import origin_of
-from twinledger.ledger.endorsement import endorse
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.governance_operations import KeyEndorsement
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.heads.endorsement import endorse
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.operations import AdmitIdentity, RevokeIdentity, Role, RotateKey
 from twinledger.ledger.receipt import Event, EventKind

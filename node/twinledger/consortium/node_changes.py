@@ -7,8 +7,8 @@ from hashlib import sha256
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.acting import Acting
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.governed import leave
-from twinledger.consortium.join_file import JoinFile
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import CERTIFICATES_MAX, Node, NodeCertificate, witness_name
 from twinledger.consortium.own_changes import count_own_change
@@ -22,8 +22,6 @@ from twinledger.consortium.storing import (
     store,
     take_over,
 )
-from twinledger.ledger.checkpoint import origin_of
-from twinledger.ledger.endorsement import endorse
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.governance_operations import (
     BringNode,
@@ -31,6 +29,8 @@ from twinledger.ledger.governance_operations import (
     ReplaceNode,
     UpdateNode,
 )
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.heads.endorsement import endorse
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.transaction import Signer

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, replace
 
 from twinledger.consensus import NodeId
 from twinledger.consensus.quorum import majority
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.protocol import Protocol

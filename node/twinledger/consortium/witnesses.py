@@ -4,7 +4,7 @@ Every member has one witness: its node, which cosigns heads with a key used for 
 
 The set that is in force before a block certifies the head that ends at it, also when that block
 changes the set. The voice is the member's and not the key's: a key that took over from a known one
-speaks in its place when endorsements by the member's admins lead to it (``ledger.endorsement``). So
+speaks in its place when endorsements by the member's admins lead to it (``ledger.heads.endorsement``). So
 lost keys that were replaced hold up nothing, however many they are.
 """
 
@@ -18,12 +18,12 @@ from itertools import pairwise
 from twinledger.consortium.members import Admin, Consortium
 from twinledger.consortium.nodes import witness_name
 from twinledger.consortium.rules import certificate_quorum
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import Cosignature, check_cosignature
-from twinledger.ledger.endorsement import Endorsement, chains, follow_chain
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature, check_cosignature
+from twinledger.ledger.heads.endorsement import Endorsement, chains, follow_chain
+from twinledger.ledger.heads.note import MAX_LINES, NoteLine, SignedNote, encode_note
 from twinledger.ledger.names import MemberName
-from twinledger.ledger.note import MAX_LINES, NoteLine, SignedNote, encode_note
 
 
 @dataclass(frozen=True, slots=True)

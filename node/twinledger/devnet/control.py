@@ -11,7 +11,7 @@ from twinledger.client import connect
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
-from twinledger.ledger.codes import Code
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
 from twinledger.storage import DataFolder
 

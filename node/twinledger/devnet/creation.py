@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from twinledger.consensus import NodeId
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from twinledger.consensus import BadConfiguration, Configuration, EntryKind
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.governed import CONFIGURATION_KEY, with_votes
 from twinledger.consortium.members import (
     CONSORTIUM_KEY,
@@ -29,11 +29,11 @@ from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.merkle import EMPTY_ROOT, tree_hash
 from twinledger.ledger.receipt import NOT_CONSUMED
 from twinledger.ledger.state import StateView
-from twinledger.ledger.state_tree import TreeUpdate, update
-from twinledger.ledger.state_tree_page import Branch, Page, PageKey
+from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
+from twinledger.ledger.trees.state_tree import TreeUpdate, update
+from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
 
 _NO_ROOM: Final = NOT_CONSUMED.encode()
 """Of a transaction that the block had no room for."""

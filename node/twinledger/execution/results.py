@@ -12,8 +12,8 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.state import CountedState
-from twinledger.ledger.state_tree import PageReader, TreeUpdate
 from twinledger.ledger.transaction import TransactionId
+from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate
 
 
 class StateReader(CountedState, PageReader, Protocol):

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 
 from twinledger.execution.overlay import Overlay
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state_tree import PageReader, TreeUpdate, update
-from twinledger.ledger.state_tree_page import Branch, Page, PageKey
+from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate, update
+from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import twin_leaf
 from twinledger.twins.state_keys import is_twin_leaf, leaf_place, twin_key

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from twinledger.ledger.catalogue import SECTIONS
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import Entry
-from twinledger.ledger.codes import Code
 
 _HEAD = """# Errors
 

@@ -13,7 +13,7 @@ to do about it stands in ``catalogue``.
 from __future__ import annotations
 
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.codes import Code
+from twinledger.ledger.catalogue.codes import Code
 
 __all__ = ["Code", "LedgerError", "invariant"]
 

@@ -11,7 +11,7 @@ from twinledger.consensus import NodeId
 from twinledger.ledger import keys, names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.evidence import MAX_BYTES as EVIDENCE_BYTES_MAX
+from twinledger.ledger.heads.evidence import MAX_BYTES as EVIDENCE_BYTES_MAX
 from twinledger.ledger.key_proof import KeyProof
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
@@ -82,7 +82,7 @@ class Withdraw:
 class KeyEndorsement(NamedTuple):
     """An admin's signature under another key of its member: a witness's, or an admin's.
 
-    Which keys are meant follows from the operation and the state (``ledger.endorsement``).
+    Which keys are meant follows from the operation and the state (``ledger.heads.endorsement``).
     """
 
     admin: str

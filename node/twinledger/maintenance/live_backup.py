@@ -13,7 +13,7 @@ from twinledger.client import Identity
 from twinledger.client.connection.failures import from_rpc
 from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
 from twinledger.client.connection.read_tokens import ReadTokens
-from twinledger.consortium.genesis import chain_id as chain_id_of
+from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.backup_folder import BackupFolder, backup_invalid
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse

@@ -8,8 +8,8 @@ from typing import TypeAlias
 from twinledger.cli.shell.files import read_file
 from twinledger.client.connection.nodes import Endpoint
 from twinledger.consensus import NodeId
-from twinledger.consortium.genesis import Genesis
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.genesis import Genesis
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports
 from twinledger.ledger.errors import Code, LedgerError

@@ -25,9 +25,9 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.governed import agreed_nodes
-from twinledger.consortium.join_file import JoinFile
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.file import Fork, RecoveryFile
 from twinledger.consortium.recovery.judging import judge
@@ -37,13 +37,13 @@ from twinledger.consortium.storing import check_new_node, find_endorsement
 from twinledger.execution.execute import block_transactions, execute, limits_of
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Ordered, Parent
-from twinledger.ledger.checkpoint import head_of, origin_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
+from twinledger.ledger.heads.checkpoint import head_of, origin_of
 from twinledger.ledger.names import MemberName
 from twinledger.node.services.proving import ProvenSnapshot
-from twinledger.proofs.builder import Builder
-from twinledger.proofs.change_paths import ChangePaths
+from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.storage import DataFolder, Stores
 from twinledger.storage.disk.room import RESERVE_BYTES
 from twinledger.storage.folder.copy import opened_copy

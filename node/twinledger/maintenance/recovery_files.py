@@ -8,8 +8,8 @@ from pathlib import Path
 from twinledger.cli.shell.files import read_file, write_new_file
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
-from twinledger.consortium.genesis import Genesis
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.genesis import Genesis
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import RecoveryFile, draft
 from twinledger.consortium.recovery.judging import judge, judge_content

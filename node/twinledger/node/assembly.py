@@ -13,7 +13,7 @@ from twinledger.consortium.members import load_consortium
 from twinledger.consortium.nodes import Node, witness_name
 from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.execution.results import Parent
-from twinledger.ledger.checkpoint import epoch_of
+from twinledger.ledger.heads.checkpoint import epoch_of
 from twinledger.node.calls.readers import THREADS as READERS
 from twinledger.node.calls.readers import Readers, check_read
 from twinledger.node.certifying.asking import HeadAsking

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any, Self, TypeAlias
 
 from twinledger.consensus import NodeId, Term
-from twinledger.consortium.genesis import Genesis, chain_id
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.genesis import Genesis, chain_id
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.nodes import Node as NodeRecord
 from twinledger.consortium.recovery.file import RecoveryFile

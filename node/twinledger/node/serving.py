@@ -38,7 +38,7 @@ from twinledger.node.services.proving import Proving
 from twinledger.node.services.twin_service import TwinService
 from twinledger.node.services.updates import Updates
 from twinledger.node.snapshots.backup import BackingUp
-from twinledger.proofs.change_paths import ChangePaths
+from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.v1 import (
     consortium_service_pb2,
     ledger_service_pb2,

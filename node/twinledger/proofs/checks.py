@@ -10,13 +10,13 @@ from typing import Any
 
 from twinledger.ledger import names
 from twinledger.ledger.access import RELATIONSHIPS
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import MOST_PATH_DEPTH
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Section
-from twinledger.ledger.state_proof import StateProof, verify_absence, verify_presence
+from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.proofs import leaves
 from twinledger.proofs.claims import (
     AbsentClaim,

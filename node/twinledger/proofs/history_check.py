@@ -10,8 +10,8 @@ from __future__ import annotations
 from typing import Any
 
 from twinledger.ledger import domains
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed
 from twinledger.proofs.checks import AGREED, introduced, twin_facts, whole_twin

@@ -9,8 +9,8 @@ claim then needs no certificate of its own: it is checked under the head where t
 from __future__ import annotations
 
 from twinledger.consortium.witnesses import check_certificate
-from twinledger.ledger.checkpoint import Checkpoint, head_of
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
 from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadAnchor, decode_claim
 from twinledger.proofs.claims import Claim, HeadClaim
 from twinledger.proofs.proven import Told

@@ -11,12 +11,12 @@ from itertools import pairwise
 from typing import Any
 
 from twinledger.ledger import names
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.merkle import tree_hash
+from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.state_proof import StateProof, verify_absence, verify_presence
+from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.proofs import leaves
 from twinledger.proofs.checks import AGREED, twin_facts
 from twinledger.proofs.claims import (

@@ -12,8 +12,8 @@ from collections.abc import Callable, Sequence
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import judge
 from twinledger.consortium.witnesses import Certificate
-from twinledger.ledger.checkpoint import epoch_of
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import epoch_of
 from twinledger.proofs.bundle import ShownRecovery
 from twinledger.proofs.standing import Standing, check_extends, refusing
 

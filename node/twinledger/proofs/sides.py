@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final, NoReturn
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.merkle import leaf_hash, node_hash
+from twinledger.ledger.trees.merkle import leaf_hash, node_hash
 
 MAX_LEVELS: Final = 32
 

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from twinledger.consortium.genesis import chain_id_of_body
-from twinledger.consortium.genesis_reader import read_genesis
+from twinledger.consortium.files.genesis import chain_id_of_body
+from twinledger.consortium.files.genesis_reader import read_genesis
 from twinledger.consortium.members import Consortium, consortium_hash
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import (
@@ -23,10 +23,10 @@ from twinledger.consortium.witnesses import (
     check_certificate,
     witness_set,
 )
-from twinledger.ledger.checkpoint import Checkpoint, head_of, origin_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.history_proof import decode_way, verify_consistency, verify_inclusion
+from twinledger.ledger.heads.checkpoint import Checkpoint, head_of, origin_of
+from twinledger.ledger.trees.history_proof import decode_way, verify_consistency, verify_inclusion
 from twinledger.proofs.bundle import ShownChange, ShownHead
 from twinledger.proofs.claims import ShownBlock
 

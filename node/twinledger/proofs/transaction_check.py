@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.history_proof import decode_way
+from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import transaction_id
+from twinledger.ledger.trees.history_proof import decode_way
 from twinledger.proofs import signed
 from twinledger.proofs.checks import AGREED
 from twinledger.proofs.claims import ShownOutcome, TransactionClaim

@@ -7,14 +7,14 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
-from twinledger.consortium.genesis import chain_id_of_body
+from twinledger.consortium.files.genesis import chain_id_of_body
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import WitnessSet, check_certificate, seat_of
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import Cosignature
-from twinledger.ledger.endorsement import later_part
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.note import NoteLine, SignedNote, encode_note
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import Cosignature
+from twinledger.ledger.heads.endorsement import later_part
+from twinledger.ledger.heads.note import NoteLine, SignedNote, encode_note
 from twinledger.proofs import recovered
 from twinledger.proofs.bundle import (
     Bundle,

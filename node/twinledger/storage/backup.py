@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.consensus import Entry, Index, NodeId, Persist
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import is_name, shown
 from twinledger.storage.backup_folder import BackupFolder, backup_invalid, check_follows

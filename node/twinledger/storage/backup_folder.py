@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.consensus import Entry, entry_hash
-from twinledger.consortium.genesis import chain_id
+from twinledger.consortium.files.genesis import chain_id
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import os_failure

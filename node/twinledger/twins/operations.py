@@ -13,7 +13,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.operations import CreateTwin, Relate, RetireTwin, Unrelate, UpdateTwin
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
-from twinledger.ledger.state_tree_page import EMPTY
+from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.twins import state_keys
 from twinledger.twins.access import require_keeper
 from twinledger.twins.change import Place, check_version, store_update

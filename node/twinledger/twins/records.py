@@ -19,8 +19,8 @@ from twinledger.ledger.names import (
 )
 from twinledger.ledger.operations import Section
 from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf, take_out_of_leaf
-from twinledger.ledger.state_tree_page import Branch
 from twinledger.ledger.transaction import TransactionId
+from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.twins.tree import RELATIONSHIPS, TwinLeaf
 
 _TWIN = MapForm(

@@ -12,10 +12,10 @@ from hashlib import sha256
 from typing import Final, NamedTuple
 
 from twinledger.ledger import domains
-from twinledger.ledger.state_proof import StateProof
-from twinledger.ledger.state_prover import prove_path
-from twinledger.ledger.state_tree import Change, PageReader, TreeUpdate, update_leaves
-from twinledger.ledger.state_tree_page import EMPTY, NO_LEAVES, Branch, make_leaf
+from twinledger.ledger.trees.state_proof import StateProof
+from twinledger.ledger.trees.state_prover import prove_path
+from twinledger.ledger.trees.state_tree import Change, PageReader, TreeUpdate, update_leaves
+from twinledger.ledger.trees.state_tree_page import EMPTY, NO_LEAVES, Branch, make_leaf
 
 SALT_SIZE: Final = 16
 RELATIONSHIPS: Final = b"relationship/"

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from itertools import pairwise
 from typing import NamedTuple, NoReturn
 
-from twinledger.ledger import state_proof
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.state_proof import MAX_DEPTH, StateProof
-from twinledger.ledger.state_tree_page import EMPTY, leaf_hash, node_hash
+from twinledger.ledger.trees import state_proof
+from twinledger.ledger.trees.state_proof import MAX_DEPTH, StateProof
+from twinledger.ledger.trees.state_tree_page import EMPTY, leaf_hash, node_hash
 from twinledger.twins.tree import SALT_SIZE, TwinLeaf, hash_record, path_of
 
 

@@ -15,11 +15,11 @@ from typing import Any, Self, TypeVar
 from tests.integration.single_node import free_address
 from twinledger.client import Identity, Ledger, Profile, connect
 from twinledger.consensus import NodeId
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member
 from twinledger.consortium.witnesses import Certificate
 from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
-from twinledger.ledger.checkpoint import Checkpoint
+from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName

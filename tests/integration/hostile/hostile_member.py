@@ -24,9 +24,9 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import cosign
-from twinledger.ledger.evidence import SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import cosign
+from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
 from twinledger.node.certifying import wire as heads_wire
 from twinledger.node.peers.consensus_wire import encode

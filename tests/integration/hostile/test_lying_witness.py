@@ -14,8 +14,8 @@ from tests.integration.hostile.hostile_member import HostileMember
 from twinledger.client import Ledger, ListedEvidence, Rejected, proofs
 from twinledger.client import operations as op
 from twinledger.client.governance_operations import submit_evidence, update_node
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code
+from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 

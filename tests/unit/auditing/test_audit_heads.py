@@ -11,9 +11,9 @@ from tests.unit.auditing.test_audit import edit, flipped, found
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_set_certificates import CHANGES, certificate, key_after, rotate
 from twinledger.consortium.nodes import witness_name
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
-from twinledger.ledger.evidence import Claim, Evidence, SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
+from twinledger.ledger.heads.evidence import Claim, Evidence, SignedHead
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import MemberName
 from twinledger.maintenance.auditing.audit import audit_folder

@@ -15,8 +15,8 @@ from tests.unit.snapshots.test_set_certificates import certificate as certificat
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.opening import recovery_key
 from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.recovery import begin_folder, survivor

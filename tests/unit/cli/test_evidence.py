@@ -9,7 +9,7 @@ from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import CHAIN_ID, FakeNode
 from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import signer
-from twinledger.ledger.evidence import Evidence
+from twinledger.ledger.heads.evidence import Evidence
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 

@@ -11,7 +11,7 @@ from tests.strange_certificates import of_version_1
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.test_operator_verbs import join
 from twinledger.client import Identity, Profile
-from twinledger.consortium.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
+from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.nodes import NodeCertificate
 from twinledger.credentials.key_files import read_public
 from twinledger.credentials.node_keys import NodeKeys

@@ -11,7 +11,7 @@ from tests.unit.proofs.world import World
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.proofs.builder import Builder
+from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.bundle import encode_claim
 from twinledger.proofs.claims import Claim
 from twinledger.v1 import ledger_service_pb2 as pb

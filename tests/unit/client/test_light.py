@@ -23,10 +23,10 @@ from twinledger.client.reading import head_file as head_file_module
 from twinledger.client.reading import light as light_module
 from twinledger.client.reading.head_file import HeadFile
 from twinledger.credentials.atomic_file import replace_file
-from twinledger.ledger.checkpoint import head_of
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.heads.checkpoint import head_of
+from twinledger.ledger.heads.note import NoteLine, SignedNote
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.note import NoteLine, SignedNote
 from twinledger.proofs.bundle import encode_claim
 from twinledger.proofs.light import follow
 from twinledger.v1 import consortium_service_pb2 as pbc

@@ -8,10 +8,10 @@ from typing import Any, Self
 from tests.unit.execution.chain import START_US, member, node, signer
 from twinledger.consensus import Configuration
 from twinledger.consortium.acting import Acting
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
+from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.governed import CONFIGURATION_KEY, agreed_nodes, with_votes
 from twinledger.consortium.identities import endorse_admin, find_identity
-from twinledger.consortium.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member, load_consortium
 from twinledger.consortium.node_changes import endorse_witness
 from twinledger.consortium.operations import CONSORTIUM_OPERATIONS

@@ -5,9 +5,9 @@ from tests.unit.ledger.heads import NOW_S, branch, head_of
 from tests.unit.ledger.trees import MemoryHistory
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import witness_name
-from twinledger.ledger.checkpoint import origin_of
-from twinledger.ledger.cosignature import cosign
-from twinledger.ledger.evidence import Claim, Evidence, SignedHead, find_evidence
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.heads.cosignature import cosign
+from twinledger.ledger.heads.evidence import Claim, Evidence, SignedHead, find_evidence
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import MemberName
 

@@ -18,14 +18,14 @@ from twinledger.consortium.identities import endorse_admin
 from twinledger.consortium.node_changes import endorse_witness
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import WitnessSet, eligible_keys, witness_set
-from twinledger.ledger.checkpoint import origin_of
-from twinledger.ledger.endorsement import (
+from twinledger.ledger.governance_operations import UpdateNode
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.heads.endorsement import (
     MAX_ENDORSEMENTS,
     Endorsement,
     follow_chain,
     later_part,
 )
-from twinledger.ledger.governance_operations import UpdateNode
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.operations import AdmitIdentity, RevokeIdentity, Role, RotateKey
 from twinledger.ledger.transaction import Signer

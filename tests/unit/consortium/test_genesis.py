@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from tests.unit.execution.chain import START_US, member, signer, two_members
 from tests.unit.ledger.refusals import refused
-from twinledger.consortium.genesis import Genesis, build, chain_id
+from twinledger.consortium.files.genesis import Genesis, build, chain_id
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits

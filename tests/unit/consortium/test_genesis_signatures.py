@@ -4,11 +4,11 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, member, signer, two_members
 from tests.unit.ledger.refusals import refused
-from twinledger.consortium import genesis_draft
-from twinledger.consortium.genesis import Genesis
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files import genesis_draft
+from twinledger.consortium.files.genesis import Genesis
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.files.signed_file import SignedFile
 from twinledger.consortium.rules import Rules
-from twinledger.consortium.signed_file import SignedFile
 from twinledger.ledger.errors import Code
 from twinledger.ledger.keys import SigningKey, verify
 from twinledger.ledger.limits import Limits

@@ -10,9 +10,9 @@ from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import member, signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import NodeId
+from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, build_join
 from twinledger.consortium.governed import successors
 from twinledger.consortium.identities import IdentityRecord, find_identity, identity_key
-from twinledger.consortium.join_file import LOG_LINE, WITNESS_LINE, build_join
 from twinledger.consortium.members import Admin, Member
 from twinledger.consortium.plan import Quorums, plan
 from twinledger.consortium.proposals import Proposal, Status, proposal_key

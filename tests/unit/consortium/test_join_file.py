@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from tests.unit.execution.chain import member, signer
 from tests.unit.ledger.refusals import refused
-from twinledger.consortium.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
+from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.ledger.errors import Code
 from twinledger.ledger.keys import verify
 

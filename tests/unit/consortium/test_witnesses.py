@@ -18,11 +18,11 @@ from twinledger.consortium.witnesses import (
     certify,
     check_certificate,
 )
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import Cosignature, cosign, log_line
 from twinledger.ledger.errors import Code
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature, cosign, log_line
+from twinledger.ledger.heads.note import NoteLine, SignedNote, encode_note
 from twinledger.ledger.names import MemberName
-from twinledger.ledger.note import NoteLine, SignedNote, encode_note
 
 NAMES = ["maker/maker-1", "plant/plant-1", "regulator/r", "utility/utility-1"]
 HEAD = Checkpoint(ORIGIN, 7, bytes(32))

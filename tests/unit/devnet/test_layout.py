@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from twinledger.client import Code, Identity, LedgerError
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.devnet.creation import NODES_MAX, Settings, create, toml_of
 from twinledger.devnet.layout import Layout
 from twinledger.node.configuration import load

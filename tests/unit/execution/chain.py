@@ -6,7 +6,7 @@ from functools import cache
 
 from twinledger.client.operations import admit_identity
 from twinledger.consensus import Configuration, EntryKind, NodeId
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.identities import (
     IdentityRecord,
     endorse_admin,
@@ -31,8 +31,8 @@ from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.operations import Role
 from twinledger.ledger.receipt import Event, Receipt
 from twinledger.ledger.state import SortedState
-from twinledger.ledger.state_tree_page import Page, PageKey
 from twinledger.ledger.transaction import Signer, TransactionId, sign
+from twinledger.ledger.trees.state_tree_page import Page, PageKey
 from twinledger.v1.operation_pb2 import Operation
 
 START_US = 1_795_305_600_000_000

@@ -38,11 +38,12 @@ from tests.unit.ledger.wire import (
 from twinledger.client.governance_operations import replace_node, rotate_key, update_node
 from twinledger.client.operations import admit_identity
 from twinledger.consensus import Configuration, NodeId
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.files.join_file import signed_bytes as join_message
+from twinledger.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
 from twinledger.consortium.governed import agreed_nodes, load_configuration
 from twinledger.consortium.identities import IdentityRecord, endorse_admin, find_identity
-from twinledger.consortium.join_file import JoinFile
-from twinledger.consortium.join_file import signed_bytes as join_message
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.node_changes import endorse_witness
 from twinledger.consortium.plan import ground_of
@@ -52,7 +53,6 @@ from twinledger.consortium.recovery.file import Fork
 from twinledger.consortium.recovery.file import signed_bytes as recovery_message
 from twinledger.consortium.recovery.opening import configuration_of
 from twinledger.consortium.recovery.statement import StatedHead
-from twinledger.consortium.signed_file import SignatureLine, SignedFile, sorted_lines
 from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger import domains
 from twinledger.ledger.access import Effect, Permission

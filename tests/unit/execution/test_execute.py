@@ -25,12 +25,12 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.merkle import EMPTY_ROOT, tree_hash
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Role
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.state_tree_page import EMPTY_PAGE, PageKey
 from twinledger.ledger.transaction import transaction_id
+from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
+from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, PageKey
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 

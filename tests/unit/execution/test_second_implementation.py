@@ -38,7 +38,7 @@ from tests.unit.execution.hostile import (
 from tests.unit.execution.second_implementation import Ledger, configuration_of
 from tests.unit.execution.twin_traffic import LIMITS, TwinTraffic, lower_limits, populated
 from twinledger.consensus import EntryKind
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.proposals import count as proposal_count

@@ -9,7 +9,7 @@ import pytest
 from tests.unit.execution.chain import START_US, Chain, member, signer
 from twinledger.client import governance_operations as operations
 from twinledger.client.sending.ledger_time import LIFETIME_US
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import count, find_proposal

@@ -10,7 +10,7 @@ from tests.unit.ledger.wire import create, delete, relate, retire, set_, unrelat
 from tests.unit.twins.naive import naive_whole_root
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state_tree_page import EMPTY, EMPTY_PAGE, Page, PageKey
+from twinledger.ledger.trees.state_tree_page import EMPTY, EMPTY_PAGE, Page, PageKey
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import Twin
 from twinledger.v1.operation_pb2 import Operation

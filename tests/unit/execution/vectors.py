@@ -27,20 +27,20 @@ from twinledger.consortium.witnesses import Witness, WitnessSet, certify, witnes
 from twinledger.execution.results import Execution
 from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.canonical import CanonicalValue, Timestamp, decode, encode
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import cosign, log_line
-from twinledger.ledger.evidence import find_evidence
 from twinledger.ledger.governance_operations import SubmitEvidence
 from twinledger.ledger.header import header_hash
-from twinledger.ledger.history_proof import encode_way
-from twinledger.ledger.history_tree import consistency_proof, inclusion_proof, root
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import cosign, log_line
+from twinledger.ledger.heads.evidence import find_evidence
 from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.read_token import ReadToken, make_token
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.state_prover import prove
 from twinledger.ledger.transaction import parse, sign
+from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
+from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.trees.state_prover import prove
 from twinledger.storage.chain.records import (
     UpdatePlace,
     block_updates_key,

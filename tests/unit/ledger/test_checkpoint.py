@@ -6,9 +6,9 @@ from hypothesis import strategies as st
 
 from tests.unit.ledger.heads import CHAIN_ID, ORIGIN
 from tests.unit.ledger.refusals import only_refused, refused
-from twinledger.ledger.checkpoint import MAX_SIZE, Checkpoint, origin_of
 from twinledger.ledger.errors import Code
-from twinledger.ledger.note import SignedNote, encode_base64
+from twinledger.ledger.heads.checkpoint import MAX_SIZE, Checkpoint, origin_of
+from twinledger.ledger.heads.note import SignedNote, encode_base64
 
 ROOT = encode_base64(bytes(32))
 # The example of c2sp.org/tlog-checkpoint.

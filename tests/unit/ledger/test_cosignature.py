@@ -5,8 +5,9 @@ from nacl.signing import VerifyKey
 
 from tests.unit.ledger.heads import NOW_S, ORIGIN, witness_key
 from tests.unit.ledger.refusals import refused
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import (
+from twinledger.ledger.errors import Code
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import (
     MAX_TIMESTAMP_S,
     Cosignature,
     check_cosignature,
@@ -14,8 +15,7 @@ from twinledger.ledger.cosignature import (
     cosign,
     log_line,
 )
-from twinledger.ledger.errors import Code
-from twinledger.ledger.note import NoteLine
+from twinledger.ledger.heads.note import NoteLine
 
 NAME = "utility/utility-1"
 KEY = witness_key(NAME)

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 from tests.unit.ledger.heads import NOW_S, ORIGIN, branch, claim, head_of, witness_key
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.trees import MemoryHistory
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code
-from twinledger.ledger.evidence import (
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.evidence import (
     MAX_BYTES,
     Evidence,
     SignedHead,

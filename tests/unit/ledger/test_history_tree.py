@@ -7,15 +7,15 @@ from hypothesis import strategies as st
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.trees import MemoryHistory
 from twinledger.ledger.errors import Code
-from twinledger.ledger.history_proof import (
+from twinledger.ledger.trees.history_proof import (
     MAX_HASHES,
     decode_way,
     encode_way,
     verify_consistency,
     verify_inclusion,
 )
-from twinledger.ledger.history_tree import consistency_proof, inclusion_proof, root
-from twinledger.ledger.merkle import EMPTY_ROOT, tree_hash
+from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
+from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 
 LEAVES = [b"header %d" % n for n in range(70)]
 TREE = MemoryHistory.of(LEAVES)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from twinledger.ledger.merkle import EMPTY_ROOT, leaf_hash, node_hash, tree_hash
+from twinledger.ledger.trees.merkle import EMPTY_ROOT, leaf_hash, node_hash, tree_hash
 
 
 def defined(leaves: list[bytes]) -> bytes:

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from tests.unit.ledger.refusals import only_refused, refused
 from twinledger.ledger.errors import Code
-from twinledger.ledger.note import (
+from twinledger.ledger.heads.note import (
     ED25519,
     MAX_BYTES,
     MAX_LINES,

@@ -7,15 +7,15 @@ from hypothesis import strategies as st
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.trees import MemoryPages
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.state_proof import (
+from twinledger.ledger.trees.state_proof import (
     MAX_SIZE,
     End,
     StateProof,
     verify_absence,
     verify_presence,
 )
-from twinledger.ledger.state_prover import prove, prove_path
-from twinledger.ledger.state_tree_page import (
+from twinledger.ledger.trees.state_prover import prove, prove_path
+from twinledger.ledger.trees.state_tree_page import (
     EMPTY,
     hash_value,
     leaf_hash,

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.trees import MemoryPages, naive_root, naive_state_root
 from twinledger.ledger.errors import Code
-from twinledger.ledger.state_tree import update
-from twinledger.ledger.state_tree_page import (
+from twinledger.ledger.trees.state_tree import update
+from twinledger.ledger.trees.state_tree_page import (
     BRANCH_SIZE,
     EMPTY_PAGE,
     Branch,

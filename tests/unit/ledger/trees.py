@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
 
-from twinledger.ledger.history_tree import Place, append
-from twinledger.ledger.state_tree import Change, TreeUpdate, update, update_leaves
-from twinledger.ledger.state_tree_page import Branch, Page, PageKey
+from twinledger.ledger.trees.history_tree import Place, append
+from twinledger.ledger.trees.state_tree import Change, TreeUpdate, update, update_leaves
+from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
 
 
 def naive_root(leaves: Mapping[bytes, bytes], depth: int = 0) -> bytes:

@@ -17,7 +17,7 @@ from grpc_health.v1 import health_pb2
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
 from tests.unit.node.reading import new_readers
-from twinledger.ledger.codes import Code
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.calls import handlers
 from twinledger.node.calls.handlers import Entrance, LetIn, abort, network_of, service_handler

@@ -24,21 +24,21 @@ from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import Certificate, certify, witness_set
 from twinledger.execution.results import Execution
 from twinledger.ledger.access import Permission
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.operations import Role
-from twinledger.ledger.state_proof import End, StateProof
 from twinledger.ledger.transaction import Signer, parse
+from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.node.calls.authentication import Caller, Door
 from twinledger.node.calls.methods import Audience
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.clock import Clock
 from twinledger.node.services.proving import Proving
 from twinledger.proofs import light
+from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.change_paths import ChangePaths
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
 from twinledger.storage.chain.proofs import ChainProofs

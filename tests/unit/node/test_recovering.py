@@ -13,8 +13,8 @@ from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_install import installed
 from tests.unit.storage.test_start import change_entry
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId, Verdict
+from twinledger.consortium.files.join_file import JoinFile, build_join
 from twinledger.consortium.governed import load_configuration
-from twinledger.consortium.join_file import JoinFile, build_join
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.nodes import NodeCertificate
 from twinledger.consortium.recovery.file import RecoveryFile, draft
@@ -25,9 +25,9 @@ from twinledger.consortium.recovery.statement import (
     build_statement,
 )
 from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
 from twinledger.maintenance.recovery import Survivor, begin_folder, survivor
 from twinledger.maintenance.recovery_files import check_unused, make_draft

@@ -8,16 +8,16 @@ from tests.unit.ledger.wire import create, increment, relate, set_, update
 from tests.unit.proofs.world import World
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import parse
-from twinledger.proofs.builder import Builder
-from twinledger.proofs.claims import Claim
-from twinledger.proofs.history_builder import history_claim, transaction_claim
-from twinledger.proofs.read_builder import (
+from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.histories import history_claim, transaction_claim
+from twinledger.proofs.building.reads import (
     block_claim,
     block_transactions_claim,
     parts_claim,
     state_claim,
     updates_claim,
 )
+from twinledger.proofs.claims import Claim
 from twinledger.proofs.standing import Standing
 from twinledger.proofs.verify import verify
 

@@ -12,7 +12,7 @@ from typing import Any
 from tests.unit.proofs.cases import Case, cases, world
 from tests.unit.proofs.world import World
 from twinledger.ledger.canonical import Timestamp, decode, encode
-from twinledger.ledger.note import SignedNote
+from twinledger.ledger.heads.note import SignedNote
 from twinledger.proofs.bundle import FIRST_LINE
 
 WAYS = {"path", "consistency", "transaction_path", "receipt_path"}

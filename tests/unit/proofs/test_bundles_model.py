@@ -11,17 +11,17 @@ from tests.unit.ledger.wire import create, set_, update
 from tests.unit.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.proofs.bundle import encode_claim
-from twinledger.proofs.claims import Claim
-from twinledger.proofs.history_builder import history_claim
-from twinledger.proofs.light import claimed, follow
-from twinledger.proofs.read_builder import (
+from twinledger.proofs.building.histories import history_claim
+from twinledger.proofs.building.reads import (
     block_claim,
     block_transactions_claim,
     parts_claim,
     state_claim,
     updates_claim,
 )
+from twinledger.proofs.bundle import encode_claim
+from twinledger.proofs.claims import Claim
+from twinledger.proofs.light import claimed, follow
 from twinledger.proofs.verify import verify
 
 TWINS = [TwinId(f"twin-{number}") for number in range(4)]

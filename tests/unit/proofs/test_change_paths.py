@@ -11,12 +11,12 @@ from tests.unit.proofs.test_corruption import reference_verdict, verdict
 from tests.unit.proofs.world import NAMES, Book, World
 from twinledger.consortium.rules import Rules, default_quorum
 from twinledger.consortium.witnesses import witness_set
-from twinledger.ledger.endorsement import Endorsement
 from twinledger.ledger.errors import Code
-from twinledger.ledger.history_proof import encode_way
-from twinledger.ledger.note import SignedNote
+from twinledger.ledger.heads.endorsement import Endorsement
+from twinledger.ledger.heads.note import SignedNote
+from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import Bundle, ShownChange
-from twinledger.proofs.change_paths import ChangePaths
 from twinledger.proofs.light import follow
 from twinledger.proofs.standing import Standing
 from twinledger.proofs.verify import verify

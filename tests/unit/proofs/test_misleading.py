@@ -14,10 +14,10 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import assemble, parse
 from twinledger.ledger.wire import read_message
-from twinledger.proofs.builder import Builder
+from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.histories import BlockTrees, transaction_claim
+from twinledger.proofs.building.reads import block_claim, block_transactions_claim, state_claim
 from twinledger.proofs.claims import Claim, ShownOutcome, TransactionClaim
-from twinledger.proofs.history_builder import BlockTrees, transaction_claim
-from twinledger.proofs.read_builder import block_claim, block_transactions_claim, state_claim
 from twinledger.proofs.verify import verify
 from twinledger.v1.transaction_pb2 import SignedTransaction
 

@@ -16,8 +16,8 @@ from tests.unit.proofs.cases import (
 from tests.unit.proofs.test_corruption import reference_verdict, verdict
 from tests.unit.proofs.world import World
 from twinledger.ledger.errors import Code
+from twinledger.proofs.building.histories import transaction_claim
 from twinledger.proofs.bundle import Bundle, HeadAnchor, ShownRecovery
-from twinledger.proofs.history_builder import transaction_claim
 from twinledger.proofs.recovered import check_kept
 from twinledger.proofs.verify import check_kept_head, verify, verify_recovery
 

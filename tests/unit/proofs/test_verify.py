@@ -16,16 +16,16 @@ from tests.unit.proofs.cases import PUMP, Case, cases, transaction_id, world
 from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict
 from tests.unit.proofs.world import World, witness_key
 from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_proof import encode_way
-from twinledger.ledger.history_tree import inclusion_proof
-from twinledger.ledger.merkle import tree_hash
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.history_tree import inclusion_proof
+from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.proofs.building.histories import history_claim, transaction_claim
+from twinledger.proofs.building.reads import state_claim
 from twinledger.proofs.bundle import Bundle, GenesisAnchor, ShownChange
-from twinledger.proofs.history_builder import history_claim, transaction_claim
-from twinledger.proofs.read_builder import state_claim
 from twinledger.proofs.sides import check_leaf, sides_of
 from twinledger.proofs.verify import trusted_head, verify
 

@@ -10,9 +10,9 @@ from tests.unit.execution.chain import START_US, Chain, MemoryState, member, nod
 from tests.unit.ledger.trees import MemoryHistory
 from twinledger.client.governance_operations import submit_evidence
 from twinledger.consensus import EntryKind
-from twinledger.consortium.genesis import Genesis, build
+from twinledger.consortium.files.genesis import Genesis, build
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.governed import load_configuration
-from twinledger.consortium.join_file import JoinFile
 from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Consortium, Member, consortium_hash
 from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft
 from twinledger.consortium.recovery.opening import configuration_of
@@ -26,21 +26,21 @@ from twinledger.consortium.rules import Rules
 from twinledger.consortium.witnesses import Witness, certify, eligible_keys, witness_set
 from twinledger.execution.execute import genesis_block
 from twinledger.execution.results import Execution
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import HeadSigner, cosign
-from twinledger.ledger.endorsement import Endorsement, endorse
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.history_tree import consistency_proof, inclusion_proof, root
-from twinledger.ledger.merkle import EMPTY_ROOT
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import HeadSigner, cosign
+from twinledger.ledger.heads.endorsement import Endorsement, endorse
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.state_proof import End, StateProof
-from twinledger.ledger.state_prover import prove
-from twinledger.ledger.state_tree import update
-from twinledger.ledger.state_tree_page import Branch
-from twinledger.proofs.builder import Builder
-from twinledger.proofs.change_paths import ChangePaths
+from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
+from twinledger.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.ledger.trees.state_proof import End, StateProof
+from twinledger.ledger.trees.state_prover import prove
+from twinledger.ledger.trees.state_tree import update
+from twinledger.ledger.trees.state_tree_page import Branch
+from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.twins.records import Twin, twin_leaf
 from twinledger.twins.state_keys import (
     LeafPlace,

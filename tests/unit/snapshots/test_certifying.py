@@ -11,9 +11,9 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.snapshots.test_install import installed
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
 from twinledger.node.snapshots import certifying as snapshot_certifying
 from twinledger.node.snapshots.certifying import CertifiedHeads

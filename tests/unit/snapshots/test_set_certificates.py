@@ -12,15 +12,15 @@ from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import TwinId
 from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.node.snapshots.certifying import CertifiedHeads
-from twinledger.proofs.builder import Builder
-from twinledger.proofs.change_paths import ChangePaths
+from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.verify import verify
 from twinledger.storage import ChainProofs, DataFolder, Stores
 from twinledger.storage.chain.set_changes import set_changes

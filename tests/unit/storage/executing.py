@@ -8,12 +8,12 @@ from tests.unit.storage.writing import GENESIS_HASH, chain, create_log, open_log
 from twinledger.consensus import Index
 from twinledger.execution.results import Consumed, Execution, Update
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.merkle import EMPTY_ROOT, tree_hash
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind, Outcome, Receipt
-from twinledger.ledger.state_tree import TreeUpdate, update
-from twinledger.ledger.state_tree_page import Branch
 from twinledger.ledger.transaction import TransactionId
+from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
+from twinledger.ledger.trees.state_tree import TreeUpdate, update
+from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.log.store import LogStore
 

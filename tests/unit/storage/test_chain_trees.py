@@ -11,11 +11,11 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.trees import naive_state_root
 from tests.unit.storage.executing import Node
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_proof import verify_consistency, verify_inclusion
-from twinledger.ledger.history_tree import Place
-from twinledger.ledger.merkle import tree_hash
-from twinledger.ledger.state_proof import verify_absence, verify_presence
-from twinledger.ledger.state_tree_page import EMPTY_PAGE, PageKey
+from twinledger.ledger.trees.history_proof import verify_consistency, verify_inclusion
+from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.trees.state_proof import verify_absence, verify_presence
+from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, PageKey
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import STATE_PREFIX
 from twinledger.storage.chain.tree_records import (

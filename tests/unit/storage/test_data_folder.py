@@ -13,7 +13,7 @@ from tests.unit.execution.chain import UTILITY, two_members
 from tests.unit.storage.executing import execution
 from tests.unit.storage.power import flip_bit
 from twinledger.consensus import NodeId
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk import durable_file

@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import Cosignature, cosign
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.evidence import Claim, Evidence, SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature, cosign
+from twinledger.ledger.heads.evidence import Claim, Evidence, SignedHead
+from twinledger.ledger.heads.note import encode_note
 from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.note import encode_note
 from twinledger.storage.disk.database import Database
 from twinledger.storage.heads.book import MAX_EVIDENCE, HeadBook
 from twinledger.storage.heads.records import encode_seen

@@ -12,12 +12,12 @@ from tests.unit.auditing.test_audit_from_snapshot import joined, pruned
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.roles import Role
 from twinledger.node.services.proving import Proving
-from twinledger.proofs.change_paths import ChangePaths
+from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.verify import verify
 from twinledger.storage import ChainProofs
 from twinledger.v1 import ledger_service_pb2 as pb

@@ -16,9 +16,9 @@ from tests.unit.twins.naive import naive_leaves, naive_whole_root
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state_proof import verify_absence, verify_presence
-from twinledger.ledger.state_tree_page import EMPTY_PAGE, Page, PageKey
 from twinledger.ledger.transaction import TransactionId
+from twinledger.ledger.trees.state_proof import verify_absence, verify_presence
+from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, Page, PageKey
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import STATE_PREFIX
 from twinledger.storage.chain.store import ChainStore

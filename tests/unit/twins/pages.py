@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state_proof import StateProof
-from twinledger.ledger.state_tree import TreeUpdate
-from twinledger.ledger.state_tree_page import EMPTY, Branch, Page, PageKey
+from twinledger.ledger.trees.state_proof import StateProof
+from twinledger.ledger.trees.state_tree import TreeUpdate
+from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
 from twinledger.twins.tree import TwinLeaf, prove_leaf, update_tree
 
 PUMP = TwinId("pump")

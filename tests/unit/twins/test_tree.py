@@ -16,8 +16,8 @@ from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Section
-from twinledger.ledger.state_proof import End, verify_presence
-from twinledger.ledger.state_tree_page import BRANCH_SIZE, EMPTY, EMPTY_PAGE, Branch, PageKey
+from twinledger.ledger.trees.state_proof import End, verify_presence
+from twinledger.ledger.trees.state_tree_page import BRANCH_SIZE, EMPTY, EMPTY_PAGE, Branch, PageKey
 from twinledger.twins import state_keys
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import twin_leaf

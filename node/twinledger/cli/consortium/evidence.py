@@ -15,7 +15,7 @@ from twinledger.client import Ledger, ListedEvidence, Receipt
 from twinledger.client.governance_operations import submit_evidence
 from twinledger.client.records.evidence import check_for_chain
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.evidence import Claim, Evidence
+from twinledger.ledger.heads.evidence import Claim, Evidence
 
 _KEY_DIGITS = 16
 

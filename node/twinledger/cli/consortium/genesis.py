@@ -16,8 +16,8 @@ from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
-from twinledger.consortium import genesis_draft
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files import genesis_draft
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.ledger.errors import Code, LedgerError

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from twinledger.cli.shell.files import read_file
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.credentials.transport_certificates import check
 from twinledger.ledger.errors import Code
 

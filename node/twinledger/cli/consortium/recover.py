@@ -14,7 +14,7 @@ from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.recovery.conflict import double_signers
 from twinledger.consortium.recovery.file import RecoveryFile, draft
 from twinledger.consortium.recovery.judging import judge, judge_content, missing

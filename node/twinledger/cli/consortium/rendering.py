@@ -10,7 +10,7 @@ from twinledger.cli.shell.output import print_fields, print_table, time_text
 from twinledger.client import Receipt
 from twinledger.client.records.governance import Governed
 from twinledger.consensus import NodeId
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.plan import Plan, Quorums, change_value
 from twinledger.consortium.proposals import Proposal, Status

@@ -14,9 +14,9 @@ from twinledger.client import Ledger
 from twinledger.client.connection.read_tokens import bearer_token
 from twinledger.credentials.certificates import host_names, to_pem
 from twinledger.credentials.profile import TrustedNode
-from twinledger.ledger.checkpoint import head_of, origin_of
-from twinledger.ledger.cosignature import verifier_key
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import head_of, origin_of
+from twinledger.ledger.heads.cosignature import verifier_key
 from twinledger.ledger.read_token import LIFETIME_US, TILES_METHOD
 
 

@@ -17,8 +17,8 @@ from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import end_if_cancelled, from_rpc
 from twinledger.client.connection.nodes import Node
 from twinledger.client.proofs import head as head_question
-from twinledger.ledger.checkpoint import epoch_of, head_of
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import epoch_of, head_of
 from twinledger.proofs import light
 from twinledger.proofs.standing import Standing
 from twinledger.v1 import ledger_service_pb2 as pb

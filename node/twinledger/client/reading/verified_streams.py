@@ -21,7 +21,7 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.merkle import tree_hash
+from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.v1 import block_pb2, twin_service_pb2
 from twinledger.v1 import ledger_service_pb2 as pb
 

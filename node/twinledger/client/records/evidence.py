@@ -8,9 +8,9 @@ when the evidence is submitted.
 from dataclasses import dataclass
 
 from twinledger.client.connection.nodes import Node
-from twinledger.ledger.checkpoint import origin_of
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.evidence import Evidence, check_evidence, decode_evidence
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.heads.evidence import Evidence, check_evidence, decode_evidence
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

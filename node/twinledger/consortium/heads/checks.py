@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.evidence import Claim
+from twinledger.ledger.heads.evidence import Claim
 
 
 class Purpose(Enum):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from twinledger.ledger.evidence import Claim
+from twinledger.ledger.heads.evidence import Claim
 
 MAX_CLAIMS: Final = 1_024
 """Heads of one witness that stay when it claims more than twice as many: the largest."""

@@ -32,10 +32,10 @@ from twinledger.consortium.witnesses import (
     certify,
     eligible_keys,
 )
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import Cosignature
-from twinledger.ledger.endorsement import Endorsement
-from twinledger.ledger.evidence import Claim
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature
+from twinledger.ledger.heads.endorsement import Endorsement
+from twinledger.ledger.heads.evidence import Claim
 from twinledger.ledger.names import MemberName
 
 Endorsed: TypeAlias = Callable[[bytes], Endorsement | None]

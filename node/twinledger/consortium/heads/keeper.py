@@ -16,9 +16,9 @@ from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.heads.signing import Signing
 from twinledger.consortium.heads.suspicions import Question, Suspicions
 from twinledger.consortium.witnesses import Certificate, WitnessSet
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import Cosignature
-from twinledger.ledger.evidence import Claim, Evidence, SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature
+from twinledger.ledger.heads.evidence import Claim, Evidence, SignedHead
 
 MAX_LOOKS: Final = 256
 """Claims that wait to be looked at; more are dropped, and come again when witnesses sign again."""

@@ -10,9 +10,9 @@ from twinledger.consortium.heads.keeper import HeadKeeper
 from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.heads.signing import Signing
 from twinledger.consortium.witnesses import Certificate, WitnessSet, check_certificate
-from twinledger.ledger.checkpoint import Checkpoint, head_of
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.evidence import Evidence, SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
+from twinledger.ledger.heads.evidence import Evidence, SignedHead
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import invariant
-from twinledger.ledger.history_tree import HistoryReader, Place, root
-from twinledger.ledger.merkle import leaf_hash, node_hash
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.trees.history_tree import HistoryReader, Place, root
+from twinledger.ledger.trees.merkle import leaf_hash, node_hash
 
 KEPT_ROOTS: Final = 4_096
 """Of the newest sizes; the heads of others rarely concern older ones."""

@@ -16,8 +16,8 @@ from __future__ import annotations
 from typing import Final
 
 from twinledger.consortium.heads.roots import OwnHeads
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code, LedgerError, invariant
+from twinledger.ledger.heads.checkpoint import Checkpoint
 
 MAX_BATCH: Final = 64
 """Heads signed at once, some 30 microseconds each."""

@@ -8,7 +8,7 @@ for the path.
 
 A key that took over from another one answers for that too: a head of each convicts the present key.
 
-Rule: nobody is named without evidence that ``ledger.evidence`` accepts.
+Rule: nobody is named without evidence that ``ledger.heads.evidence`` accepts.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from typing import Final
 
 from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.witnesses import WitnessSet
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.evidence import Claim, Evidence, SignedHead, find_evidence
-from twinledger.ledger.history_proof import verify_consistency
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.evidence import Claim, Evidence, SignedHead, find_evidence
+from twinledger.ledger.trees.history_proof import verify_consistency
 
 MAX_SUSPECTS: Final = 64
 MAX_HEADS: Final = 4

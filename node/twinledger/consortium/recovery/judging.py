@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from twinledger.consortium.distinct import common_fault
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import RecoveryFile, signed_bytes

@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from twinledger.consensus import NodeId
+from twinledger.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
+from twinledger.consortium.files.strict_json import StrictJson, doubled
 from twinledger.consortium.members import Member
-from twinledger.consortium.signed_file import SignatureLine, SignedFile, sorted_lines
-from twinledger.consortium.strict_json import StrictJson, doubled
 from twinledger.ledger import domains, keys
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError

@@ -8,8 +8,8 @@ from collections.abc import AsyncIterable, AsyncIterator
 
 from twinledger.client.records.chain import Block, body_of
 from twinledger.demos.water.tally import BlockContents
-from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.receipt import EventKind
+from twinledger.ledger.trees.merkle import tree_hash
 
 
 class ChainBroken(ValueError):  # noqa: N818 - it says what happened

@@ -7,6 +7,7 @@ each module here holds one of its sections.
 from twinledger.ledger.catalogue.admission import ADMISSION
 from twinledger.ledger.catalogue.callers import CALLERS
 from twinledger.ledger.catalogue.client import CLIENT
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import Entry
 from twinledger.ledger.catalogue.governance import GOVERNANCE
 from twinledger.ledger.catalogue.identities import IDENTITIES
@@ -16,7 +17,6 @@ from twinledger.ledger.catalogue.reading import READING
 from twinledger.ledger.catalogue.recovery import RECOVERY
 from twinledger.ledger.catalogue.transaction import TRANSACTION
 from twinledger.ledger.catalogue.twins import TWINS
-from twinledger.ledger.codes import Code
 
 SECTIONS: dict[str, dict[Code, Entry]] = {
     "The transaction": TRANSACTION,

@@ -1,7 +1,7 @@
 """The catalogue's part on why a node does not take a transaction now."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DOWN, FULL, RANGE, Entry
-from twinledger.ledger.codes import Code
 
 ADMISSION: dict[Code, Entry] = {
     Code.POOL_FULL: Entry(

@@ -1,7 +1,7 @@
 """The catalogue's part on why a caller is not let in."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DOWN, FULL, UNKNOWN_CALLER, Entry
-from twinledger.ledger.codes import Code
 
 CALLERS: dict[Code, Entry] = {
     Code.TOKEN_MISSING: Entry(

@@ -1,7 +1,7 @@
 """The catalogue's part on what a client meets on its own side."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DOWN, MISSING, STATE, UNKNOWN_CALLER, Entry
-from twinledger.ledger.codes import Code
 
 CLIENT: dict[Code, Entry] = {
     Code.CONNECTION_LOST: Entry(

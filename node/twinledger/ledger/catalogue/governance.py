@@ -1,7 +1,7 @@
 """The catalogue's part on what the consortium refuses."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, MISSING, STATE, Entry
-from twinledger.ledger.codes import Code
 
 GOVERNANCE: dict[Code, Entry] = {
     Code.NOT_A_VOTER: Entry(

@@ -1,7 +1,7 @@
 """The catalogue's part on what is wrong with who signs."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import EXISTS, INVALID, MISSING, STATE, UNKNOWN_CALLER, Entry
-from twinledger.ledger.codes import Code
 
 IDENTITIES: dict[Code, Entry] = {
     Code.IDENTITY_EXISTS: Entry(

@@ -1,5 +1,6 @@
 """The catalogue's part on what stops or limits a node."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import (
     DENIED,
     EXISTS,
@@ -12,7 +13,6 @@ from twinledger.ledger.catalogue.entry import (
     UNKNOWN_CALLER,
     Entry,
 )
-from twinledger.ledger.codes import Code
 
 NODE: dict[Code, Entry] = {
     Code.PEER_UNKNOWN: Entry(

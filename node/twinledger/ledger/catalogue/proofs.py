@@ -1,7 +1,7 @@
 """The catalogue's part on what is not proven."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import INVALID, MISSING, STATE, Entry
-from twinledger.ledger.codes import Code
 
 PROOFS: dict[Code, Entry] = {
     Code.PROOF_INVALID: Entry(

@@ -1,7 +1,7 @@
 """The catalogue's part on why a read finds nothing."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import INVALID, MISSING, RANGE, Entry
-from twinledger.ledger.codes import Code
 
 READING: dict[Code, Entry] = {
     Code.BLOCK_NOT_FOUND: Entry(

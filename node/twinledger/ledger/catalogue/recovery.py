@@ -1,7 +1,7 @@
 """The catalogue's part on recovering a consortium that lost its quorum for good."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, STATE, Entry
-from twinledger.ledger.codes import Code
 
 RECOVERY: dict[Code, Entry] = {
     Code.STATEMENT_INVALID: Entry(

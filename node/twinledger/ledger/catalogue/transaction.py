@@ -1,7 +1,7 @@
 """The catalogue's part on what is wrong with a transaction by itself."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import EXISTS, FULL, INVALID, STATE, UNKNOWN_CALLER, Entry
-from twinledger.ledger.codes import Code
 
 TRANSACTION: dict[Code, Entry] = {
     Code.MALFORMED: Entry(

@@ -1,7 +1,7 @@
 """The catalogue's part on what a twin or its rules refuse."""
 
+from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, MISSING, STATE, Entry
-from twinledger.ledger.codes import Code
 
 TWINS: dict[Code, Entry] = {
     Code.TWIN_NOT_FOUND: Entry(

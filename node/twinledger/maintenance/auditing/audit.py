@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from twinledger.consensus import Entry
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.comparison import differences
 from twinledger.maintenance.auditing.findings import Finding, Findings, Report

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.consortium.members import Consortium
-from twinledger.ledger.checkpoint import head_of, origin_of
-from twinledger.ledger.cosignature import check_cosignature
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.evidence import check_evidence
-from twinledger.ledger.history_tree import root
+from twinledger.ledger.heads.checkpoint import head_of, origin_of
+from twinledger.ledger.heads.cosignature import check_cosignature
+from twinledger.ledger.heads.evidence import check_evidence
+from twinledger.ledger.trees.history_tree import root
 from twinledger.maintenance.auditing.findings import Finding
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.set_changes import check_certified, set_changes

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.consensus import Entry
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.execution.execute import (
     block_transactions,
     execute,

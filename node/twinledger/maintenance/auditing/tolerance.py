@@ -12,9 +12,9 @@ from dataclasses import dataclass
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.receipt import decode_refusals
-from twinledger.ledger.state_tree_page import Page
+from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.trees.state_tree_page import Page
 from twinledger.maintenance.auditing.findings import Finding
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader

@@ -11,7 +11,7 @@ from twinledger.consortium.heads import Question
 from twinledger.consortium.heads.gathering import Gathering
 from twinledger.consortium.witnesses import Certificate, WitnessSet, check_certificate
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.history_proof import decode_way
+from twinledger.ledger.trees.history_proof import decode_way
 from twinledger.node.peers.transport import Peer, Transport
 from twinledger.v1.peer_service_pb2 import (
     GetCertificatesRequest,

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 
 from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.witnesses import Certificate
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.history_proof import decode_way, verify_consistency, verify_inclusion
-from twinledger.ledger.merkle import tree_hash
+from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.trees.history_proof import decode_way, verify_consistency, verify_inclusion
+from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.node.certifying.asking import HeadAsking
 from twinledger.node.certifying.state_difference import changed_keys, state_difference
 from twinledger.node.peers.transport import Peer

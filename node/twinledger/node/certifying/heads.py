@@ -23,10 +23,10 @@ from twinledger.consortium.heads import Found, HeadKeeper
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.witnesses import Certificate, WitnessSet, witness_set
 from twinledger.execution.results import Execution
-from twinledger.ledger.checkpoint import Checkpoint, epoch_of
-from twinledger.ledger.cosignature import Cosignature, cosign
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.evidence import SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint, epoch_of
+from twinledger.ledger.heads.cosignature import Cosignature, cosign
+from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
 from twinledger.node.certifying import wire as heads_wire
 from twinledger.node.certifying.asking import HeadAsking

@@ -13,8 +13,8 @@ from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import WitnessSet, witness_set
 from twinledger.execution.results import Execution
-from twinledger.ledger.checkpoint import origin_of
-from twinledger.ledger.evidence import decode_evidence
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.heads.evidence import decode_evidence
 from twinledger.node.foundation import Foundation
 from twinledger.storage import ChainStore, HeadBook
 from twinledger.storage.heads.records import size_of

@@ -7,7 +7,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.state_proof import StateProof, verify_absence, verify_presence
+from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.node.peers.bounds import KEYS_MAX
 from twinledger.storage import StoredBlock
 from twinledger.storage.chain.trees import ChainTrees

@@ -1,8 +1,8 @@
 """Signed heads as they travel between nodes."""
 
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import Cosignature
-from twinledger.ledger.evidence import SignedHead
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature
+from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
 

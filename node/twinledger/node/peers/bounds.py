@@ -17,14 +17,14 @@ from twinledger.consensus.configuration import MAX_REMOVED
 from twinledger.consensus.types import HASH_BYTES, MAX_NUMBER
 from twinledger.consortium.recovery import file as recovery
 from twinledger.credentials.channels import ANSWER_BYTES_MAX
-from twinledger.ledger import note
 from twinledger.ledger.block import TRANSACTIONS_MAX
-from twinledger.ledger.checkpoint import MAX_SIZE, ROOT_SIZE
-from twinledger.ledger.cosignature import MAX_TIMESTAMP_S
 from twinledger.ledger.errors import Code, LedgerError, invariant
-from twinledger.ledger.history_proof import MAX_HASHES
+from twinledger.ledger.heads import note
+from twinledger.ledger.heads.checkpoint import MAX_SIZE, ROOT_SIZE
+from twinledger.ledger.heads.cosignature import MAX_TIMESTAMP_S
 from twinledger.ledger.keys import SIGNATURE_SIZE
 from twinledger.ledger.limits import RANGES
+from twinledger.ledger.trees.history_proof import MAX_HASHES
 from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers.consensus_wire import ENTRY_BYTES_MAX
 from twinledger.node.peers.vote_signatures import SIGNATURE_BYTES_MAX

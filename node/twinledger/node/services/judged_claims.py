@@ -9,10 +9,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.services.paging import page_size
 from twinledger.node.services.proof_visibility import ProofSight
-from twinledger.proofs import read_builder
-from twinledger.proofs.builder import Builder
+from twinledger.proofs.building import reads as read_builder
+from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.histories import history_claim, transaction_claim
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.history_builder import history_claim, transaction_claim
 from twinledger.v1 import ledger_service_pb2 as pb
 
 TRANSACTION_ID_BYTES: Final = 32

@@ -7,8 +7,8 @@ from itertools import islice
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_proof import encode_way
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.trees.history_proof import encode_way
 from twinledger.node.peers.bounds import CERTIFICATES_MAX
 from twinledger.node.services.rendering import block_message
 from twinledger.storage import ChainProofs, ChainSnapshot, ChainStore, HeadBook

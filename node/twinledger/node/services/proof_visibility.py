@@ -17,7 +17,7 @@ from twinledger.ledger import names
 from twinledger.ledger.access import WHOLE_TWIN
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state_proof import End, StateProof
+from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.node.services.updates import updates_of
 from twinledger.node.services.visibility import Sight
 from twinledger.proofs import signed

@@ -13,9 +13,9 @@ from twinledger.node.certifying.heads import Heads
 from twinledger.node.services.judged_claims import JudgedClaims
 from twinledger.node.services.proof_visibility import ProofSight
 from twinledger.node.services.visibility import Sight
-from twinledger.proofs.builder import Builder, too_large
+from twinledger.proofs.building.builder import Builder, too_large
+from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
-from twinledger.proofs.change_paths import ChangePaths
 from twinledger.storage import ChainReader, ChainStore
 from twinledger.storage.chain.proofs import ChainProofs, ProvenLeaf, ProvenTwin, ProvenValue
 from twinledger.storage.chain.records import Location, UpdatePlace

@@ -14,10 +14,10 @@ from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.consortium.witnesses import Certificate, check_certificate, witness_set
-from twinledger.ledger.checkpoint import origin_of
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_proof import decode_way, verify_consistency
-from twinledger.ledger.history_tree import root
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.trees.history_proof import decode_way, verify_consistency
+from twinledger.ledger.trees.history_tree import root
 from twinledger.node.peers.transport import Peer
 from twinledger.proofs.verify import verify, verify_recovery
 from twinledger.storage.chain.reader import ChainReader

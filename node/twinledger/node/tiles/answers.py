@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.consortium.witnesses import Certificate
-from twinledger.ledger.cosignature import log_line
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_tree import Place
+from twinledger.ledger.heads.cosignature import log_line
+from twinledger.ledger.heads.note import SignedNote
 from twinledger.ledger.keys import MessageSigner
-from twinledger.ledger.note import SignedNote
+from twinledger.ledger.trees.history_tree import Place
 from twinledger.node.tiles.naming import HEIGHT, Tile
 from twinledger.storage import ChainStore
 

@@ -5,11 +5,11 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_tree import consistency_proof, inclusion_proof, root
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state_proof import End, StateProof, verify_presence
-from twinledger.ledger.state_prover import prove
-from twinledger.ledger.state_tree_page import Branch
+from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
+from twinledger.ledger.trees.state_proof import End, StateProof, verify_presence
+from twinledger.ledger.trees.state_prover import prove
+from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.disk.damage import REBUILD_CHAIN, damaged
 from twinledger.twins.records import Twin, twin_leaf, written_height

@@ -9,9 +9,9 @@ from twinledger.consensus import Entry, EntryKind, Index
 from twinledger.consortium.members import consortium_hash
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.receipt import Refusal, decode_refusals
-from twinledger.ledger.state_tree_page import Page, PageKey
+from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.trees.state_tree_page import Page, PageKey
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     RECEIPTS_FROM_KEY,

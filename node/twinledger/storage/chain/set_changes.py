@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.witnesses import Certificate, check_certificate, witness_set
-from twinledger.ledger.checkpoint import origin_of
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_tree import root
+from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.trees.history_tree import root
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import after_prefix, consortium_key, decode_height
 

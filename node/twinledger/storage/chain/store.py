@@ -17,10 +17,10 @@ from twinledger.consensus import Index
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import header_hash
-from twinledger.ledger.history_tree import Place
-from twinledger.ledger.merkle import leaf_hash
-from twinledger.ledger.state_tree import TreeUpdate
-from twinledger.ledger.state_tree_page import PageKey
+from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.merkle import leaf_hash
+from twinledger.ledger.trees.state_tree import TreeUpdate
+from twinledger.ledger.trees.state_tree_page import PageKey
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,

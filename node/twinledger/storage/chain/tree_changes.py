@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from twinledger.execution.results import Execution
-from twinledger.ledger.history_tree import append
+from twinledger.ledger.trees.history_tree import append
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import (
     Change,

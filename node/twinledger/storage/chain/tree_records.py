@@ -11,8 +11,8 @@ p                           the oldest height whose state can be proven: u64
 import struct
 from typing import Final
 
-from twinledger.ledger.history_tree import Place
-from twinledger.ledger.state_tree_page import PageKey
+from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.state_tree_page import PageKey
 from twinledger.storage.chain.records import after_prefix
 
 OLDEST_KEY: Final = b"p"

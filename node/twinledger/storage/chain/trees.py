@@ -5,8 +5,8 @@ from threading import Lock
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.history_tree import Place
-from twinledger.ledger.state_tree_page import Page, PageKey
+from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.state_tree_page import Page, PageKey
 from twinledger.storage.chain.records import STATE_PREFIX, after_prefix, decode_height, decode_list
 from twinledger.storage.chain.tree_records import (
     OLDEST_KEY,

@@ -29,7 +29,7 @@ from types import TracebackType
 from typing import Self
 
 from twinledger.consensus import Index, NodeId
-from twinledger.consortium.genesis import Genesis, chain_id
+from twinledger.consortium.files.genesis import Genesis, chain_id
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.chain.store import KEPT_HEIGHTS, ChainStore
 from twinledger.storage.disk.damage import damaged

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, Self
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.evidence import SignedHead
+from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.storage.chain.records import after_prefix
 from twinledger.storage.disk.damage import damaged
 from twinledger.storage.disk.database import Database

@@ -13,9 +13,9 @@ timestamp, 64 signature.
 import struct
 from typing import Final
 
-from twinledger.ledger.checkpoint import Checkpoint, head_of
-from twinledger.ledger.cosignature import Cosignature
-from twinledger.ledger.evidence import SignedHead, decode_evidence
+from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
+from twinledger.ledger.heads.cosignature import Cosignature
+from twinledger.ledger.heads.evidence import SignedHead, decode_evidence
 from twinledger.storage.disk.damage import damaged
 
 NEWEST_KEY: Final = b"c"

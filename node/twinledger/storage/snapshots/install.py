@@ -16,12 +16,12 @@ from twinledger.execution.overlay import Overlay
 from twinledger.ledger import domains
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.history_tree import Place, append
-from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, decode_refusals
-from twinledger.ledger.state_tree import TreeUpdate, update
-from twinledger.ledger.state_tree_page import EMPTY, Branch, Page, PageKey
+from twinledger.ledger.trees.history_tree import Place, append
+from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.ledger.trees.state_tree import TreeUpdate, update
+from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,

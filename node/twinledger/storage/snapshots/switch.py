@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.consensus import Index, Term
-from twinledger.consortium.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.execution.execute import genesis_block
 from twinledger.storage.disk.damage import damaged
 from twinledger.storage.disk.durable_file import sync_directory, write_durably

@@ -19,11 +19,11 @@ from twinledger.consortium.heads.claims import MAX_CLAIMS
 from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.heads.signing import MAX_BATCH, Signing
 from twinledger.consortium.witnesses import check_certificate
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import Cosignature
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.evidence import SignedHead
-from twinledger.ledger.history_tree import root
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature
+from twinledger.ledger.heads.evidence import SignedHead
+from twinledger.ledger.trees.history_tree import root
 
 FOUR = witnesses(0, 1, 2, 3)
 

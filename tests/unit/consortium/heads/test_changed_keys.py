@@ -18,7 +18,7 @@ from tests.unit.consortium.heads.world import (
 )
 from twinledger.consortium.heads.restoring import Kept, restore
 from twinledger.consortium.witnesses import WitnessSet
-from twinledger.ledger.evidence import SignedHead, check_evidence
+from twinledger.ledger.heads.evidence import SignedHead, check_evidence
 
 OLD, NEW = 1, 101
 FOUR = seats(4)

@@ -33,9 +33,9 @@ from twinledger.consortium.witnesses import (
     certify,
     check_certificate,
 )
-from twinledger.ledger.checkpoint import Checkpoint
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.evidence import Claim, SignedHead, check_evidence, find_evidence
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.evidence import Claim, SignedHead, check_evidence, find_evidence
 
 BRANCHES = ("a", "ab@3", "ac@5")
 HEIGHTS = 9

@@ -19,12 +19,12 @@ from twinledger.consortium.witnesses import (
     check_certificate,
     eligible_keys,
 )
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.endorsement import MAX_ENDORSEMENTS, Endorsement, endorse
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.endorsement import MAX_ENDORSEMENTS, Endorsement, endorse
+from twinledger.ledger.heads.note import MAX_BYTES
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import MemberName
-from twinledger.ledger.note import MAX_BYTES
 
 HEAD = Checkpoint(ORIGIN, 7, bytes(32))
 Ledger = dict[bytes, Endorsement]

@@ -17,7 +17,7 @@ from tests.unit.consortium.heads.world import (
 from twinledger.consortium.heads.restoring import Kept, restore
 from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.witnesses import certify, check_certificate
-from twinledger.ledger.endorsement import Endorsement
+from twinledger.ledger.heads.endorsement import Endorsement
 
 
 def certified(branch: Branch, size: int, numbers: range) -> bytes:

@@ -15,13 +15,13 @@ from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.heads.signing import Signing
 from twinledger.consortium.rules import default_quorum
 from twinledger.consortium.witnesses import Certificate, Witness, WitnessSet
-from twinledger.ledger.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.cosignature import cosign
-from twinledger.ledger.endorsement import Endorsement
-from twinledger.ledger.evidence import Evidence, SignedHead, check_evidence
-from twinledger.ledger.history_tree import append, consistency_proof, root
+from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.ledger.heads.cosignature import cosign
+from twinledger.ledger.heads.endorsement import Endorsement
+from twinledger.ledger.heads.evidence import Evidence, SignedHead, check_evidence
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import MemberName
+from twinledger.ledger.trees.history_tree import append, consistency_proof, root
 
 ORIGIN = origin_of(sha256(b"chain").digest())
 ENDORSED: dict[bytes, Endorsement] = {}

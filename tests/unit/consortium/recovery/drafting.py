@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from tests.unit.consortium.governed import World, join_with
 from tests.unit.execution.chain import member, node, signer
 from twinledger.consensus import NodeId
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft
 from twinledger.consortium.recovery.statement import (

@@ -7,9 +7,9 @@ import pytest
 from twinledger.client.records.chain import Block
 from twinledger.demos.water.chain import ChainBroken, read_block
 from twinledger.ledger.header import BlockHeader, Height
-from twinledger.ledger.merkle import tree_hash
 from twinledger.ledger.receipt import Event, EventKind, Outcome, Receipt
 from twinledger.ledger.transaction import transaction_id
+from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.v1 import block_pb2, transaction_pb2
 
 PARENT = b"p" * 32

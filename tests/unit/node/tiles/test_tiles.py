@@ -10,12 +10,12 @@ import pytest
 from tests.unit.ledger.trees import MemoryHistory
 from tests.unit.node.tiles.tlog_client import TlogClient, leaf_hash, root_of, tile_path
 from twinledger.consortium.witnesses import Certificate
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import cosign
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_tree import root
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import cosign
+from twinledger.ledger.heads.note import encode_note
 from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.note import encode_note
+from twinledger.ledger.trees.history_tree import root
 from twinledger.node.tiles.answers import Tiles
 from twinledger.node.tiles.naming import Tile, number_path
 

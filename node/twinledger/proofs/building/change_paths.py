@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Final
 
-from twinledger.consortium.genesis_reader import read_genesis
+from twinledger.consortium.files.genesis_reader import read_genesis
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.witnesses import (
     Witness,
@@ -24,12 +24,12 @@ from twinledger.consortium.witnesses import (
     seat_of,
     witness_set,
 )
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.cosignature import Cosignature
-from twinledger.ledger.endorsement import Endorsement, chains
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.note import SignedNote
-from twinledger.proofs.sources import Certificates
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature
+from twinledger.ledger.heads.endorsement import Endorsement, chains
+from twinledger.ledger.heads.note import SignedNote
+from twinledger.proofs.building.sources import Certificates
 
 _EARLIEST_MAX: Final = 8_192
 """Remembered sizes from which a verifier can go on to a change."""

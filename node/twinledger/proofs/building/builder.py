@@ -12,11 +12,13 @@ from functools import cached_property
 
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.consortium.recovery.opening import read_recovery, recovery_key
-from twinledger.ledger.checkpoint import Checkpoint, epoch_of, head_of
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_proof import encode_way
+from twinledger.ledger.heads.checkpoint import Checkpoint, epoch_of, head_of
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state_proof import End
+from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.state_proof import End
+from twinledger.proofs.building.change_paths import CertifiedChange, ChangePaths
+from twinledger.proofs.building.sources import ProvenChain, ProvenState
 from twinledger.proofs.bundle import (
     MAX_BYTES,
     Bundle,
@@ -26,7 +28,6 @@ from twinledger.proofs.bundle import (
     ShownHead,
     ShownRecovery,
 )
-from twinledger.proofs.change_paths import CertifiedChange, ChangePaths
 from twinledger.proofs.claims import (
     AbsentClaim,
     Claim,
@@ -38,7 +39,6 @@ from twinledger.proofs.claims import (
     SilenceClaim,
     TwinClaim,
 )
-from twinledger.proofs.sources import ProvenChain, ProvenState
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
 

@@ -13,10 +13,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.consortium.member_json import member_content, read_member
+from twinledger.consortium.files.member_json import member_content, read_member
+from twinledger.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
+from twinledger.consortium.files.strict_json import StrictJson
 from twinledger.consortium.members import Member
-from twinledger.consortium.signed_file import SignatureLine, SignedFile, sorted_lines
-from twinledger.consortium.strict_json import StrictJson
 from twinledger.ledger import domains, keys
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError

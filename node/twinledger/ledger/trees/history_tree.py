@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import NamedTuple, Protocol
 
 from twinledger.ledger.errors import invariant
-from twinledger.ledger.merkle import EMPTY_ROOT, leaf_hash, node_hash
+from twinledger.ledger.trees.merkle import EMPTY_ROOT, leaf_hash, node_hash
 
 
 class Place(NamedTuple):

@@ -12,11 +12,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from twinledger.ledger.checkpoint import Checkpoint
-from twinledger.ledger.endorsement import Endorsement, decode_chain, encode_chain
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.heads.endorsement import Endorsement, decode_chain, encode_chain
+from twinledger.ledger.heads.note import (
+    COSIGNATURE,
+    ED25519,
+    NAMED,
+    NoteLine,
+    encode_base64,
+    key_id,
+)
 from twinledger.ledger.keys import SIGNATURE_SIZE, verify
-from twinledger.ledger.note import COSIGNATURE, ED25519, NAMED, NoteLine, encode_base64, key_id
 
 MAX_TIMESTAMP_S: Final = (1 << 63) - 1
 _TIMESTAMP_SIZE = 8

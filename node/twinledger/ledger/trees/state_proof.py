@@ -12,7 +12,7 @@ from enum import IntEnum
 from typing import Final, NoReturn
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.state_tree_page import EMPTY, hash_value, leaf_hash, node_hash, path_of
+from twinledger.ledger.trees.state_tree_page import EMPTY, hash_value, leaf_hash, node_hash, path_of
 
 FORMAT: Final = 1
 MAX_DEPTH: Final = 256

@@ -16,12 +16,12 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from twinledger.ledger.canonical import MapForm
-from twinledger.ledger.checkpoint import ROOT_SIZE, Checkpoint
-from twinledger.ledger.cosignature import Cosignature, check_cosignature
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.history_proof import decode_way, encode_way, verify_consistency
-from twinledger.ledger.history_tree import HistoryReader, consistency_proof, root
-from twinledger.ledger.note import is_key_name
+from twinledger.ledger.heads.checkpoint import ROOT_SIZE, Checkpoint
+from twinledger.ledger.heads.cosignature import Cosignature, check_cosignature
+from twinledger.ledger.heads.note import is_key_name
+from twinledger.ledger.trees.history_proof import decode_way, encode_way, verify_consistency
+from twinledger.ledger.trees.history_tree import HistoryReader, consistency_proof, root
 
 FORMAT: Final = 1
 MAX_BYTES: Final = 4_096

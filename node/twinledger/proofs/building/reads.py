@@ -7,7 +7,9 @@ from itertools import groupby
 from typing import Final
 
 from twinledger.ledger.names import TwinId
-from twinledger.proofs.builder import Builder, disclosed
+from twinledger.proofs.building.builder import Builder, disclosed
+from twinledger.proofs.building.histories import BlockTrees
+from twinledger.proofs.building.sources import UpdatePlace
 from twinledger.proofs.claims import (
     BlockClaim,
     PartsClaim,
@@ -19,8 +21,6 @@ from twinledger.proofs.claims import (
     StateClaim,
     TransactionsClaim,
 )
-from twinledger.proofs.history_builder import BlockTrees
-from twinledger.proofs.sources import UpdatePlace
 from twinledger.twins.state_keys import twin_key
 
 PAGE_BYTES: Final = 4 << 20

@@ -6,10 +6,10 @@ import re
 from typing import Any, Final
 
 from twinledger.consortium.distinct import common_fault
-from twinledger.consortium.member_json import read_member
+from twinledger.consortium.files.member_json import read_member
+from twinledger.consortium.files.strict_json import StrictJson
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.rules import MEMBERS_MAX, RULE_RANGES, Rules
-from twinledger.consortium.strict_json import StrictJson
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES, Limits, limits_fault

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final, NoReturn
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.merkle import leaf_hash, node_hash
+from twinledger.ledger.trees.merkle import leaf_hash, node_hash
 
 MAX_HASHES: Final = 64
 """Of a proof: enough for any number of blocks that a header can count."""

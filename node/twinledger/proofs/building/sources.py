@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state_proof import StateProof
+from twinledger.ledger.trees.state_proof import StateProof
 from twinledger.twins.tree import TwinLeaf
 
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from twinledger.consortium.genesis import Genesis, build, draft_body
-from twinledger.consortium.genesis_reader import read_draft
-from twinledger.consortium.join_file import JoinFile
+from twinledger.consortium.files.genesis import Genesis, build, draft_body
+from twinledger.consortium.files.genesis_reader import read_draft
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.files.signed_file import SignedFile
 from twinledger.consortium.rules import DEFAULT_RULES, Rules
-from twinledger.consortium.signed_file import SignedFile
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 

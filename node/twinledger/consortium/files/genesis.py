@@ -10,15 +10,15 @@ import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
-from twinledger.consortium.genesis_reader import FORMAT, GENESIS_JSON, read_genesis
+from twinledger.consortium.files.genesis_reader import FORMAT, GENESIS_JSON, read_genesis
+from twinledger.consortium.files.member_json import member_content
+from twinledger.consortium.files.signed_file import SignatureLine, SignedFile
+from twinledger.consortium.files.strict_json import doubled
 from twinledger.consortium.governed import CONFIGURATION_KEY, configuration_leaf
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.member_json import member_content
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.rules import DEFAULT_RULES, Rules
-from twinledger.consortium.signed_file import SignatureLine, SignedFile
-from twinledger.consortium.strict_json import doubled
 from twinledger.ledger import domains, keys, names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits

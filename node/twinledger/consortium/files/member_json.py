@@ -6,6 +6,7 @@ import base64
 from typing import Any
 
 from twinledger.consensus import NodeId
+from twinledger.consortium.files.strict_json import StrictJson, doubled
 from twinledger.consortium.members import Admin, Member
 from twinledger.consortium.nodes import (
     Node,
@@ -14,7 +15,6 @@ from twinledger.consortium.nodes import (
     check_node_keys,
 )
 from twinledger.consortium.rules import ADMINS_MAX
-from twinledger.consortium.strict_json import StrictJson, doubled
 from twinledger.ledger import keys, names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import LedgerError

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from twinledger.ledger.state_proof import End, StateProof
-from twinledger.ledger.state_tree import PageReader, load_page, prefix_of, slot_of
-from twinledger.ledger.state_tree_page import (
+from twinledger.ledger.trees.state_proof import End, StateProof
+from twinledger.ledger.trees.state_tree import PageReader, load_page, prefix_of, slot_of
+from twinledger.ledger.trees.state_tree_page import (
     BRANCH_SIZE,
     EMPTY,
     INNER_SIZE,

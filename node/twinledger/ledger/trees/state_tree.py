@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol, TypeAlias
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.state_tree_page import (
+from twinledger.ledger.trees.state_tree_page import (
     BRANCH_SIZE,
     EMPTY_PAGE,
     INNER_SIZE,

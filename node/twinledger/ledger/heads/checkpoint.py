@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final, NoReturn
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.note import SignedNote, decode_base64, encode_base64, is_key_name
+from twinledger.ledger.heads.note import SignedNote, decode_base64, encode_base64, is_key_name
 
 ROOT_SIZE: Final = 32
 MAX_SIZE: Final = (1 << 63) - 1

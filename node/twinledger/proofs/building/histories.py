@@ -8,11 +8,12 @@ from dataclasses import dataclass, field
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.history_proof import encode_way
-from twinledger.ledger.history_tree import HistoryReader, Place, append, inclusion_proof
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.history_tree import HistoryReader, Place, append, inclusion_proof
 from twinledger.proofs import signed
-from twinledger.proofs.builder import Builder, too_large
+from twinledger.proofs.building.builder import Builder, too_large
+from twinledger.proofs.building.sources import UpdatePlace
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.claims import (
     HistoryClaim,
@@ -22,7 +23,6 @@ from twinledger.proofs.claims import (
     TransactionClaim,
 )
 from twinledger.proofs.sides import sides_of
-from twinledger.proofs.sources import UpdatePlace
 from twinledger.twins.records import Twin
 
 _PAGE = 1_000

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.consortium.strict_json import base64_bytes
+from twinledger.consortium.files.strict_json import base64_bytes
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SIGNATURE_SIZE
