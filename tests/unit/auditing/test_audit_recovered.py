@@ -9,7 +9,7 @@ import pytest
 from scripts.benchmark.chain import Chain
 from tests.unit.auditing.test_audit import edit, flipped, found
 from tests.unit.auditing.test_audit_heads import other_signature
-from tests.unit.node.test_recovering import FRESH, KEYS, opened, recovery_of
+from tests.unit.maintenance.test_recovering import FRESH, KEYS, opened, recovery_of
 from tests.unit.snapshots.test_set_certificates import CHANGES, key_after, rotate
 from tests.unit.snapshots.test_set_certificates import certificate as certificate_before
 from twinledger.consortium.members import Consortium

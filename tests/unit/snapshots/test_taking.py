@@ -15,7 +15,7 @@ import pytest
 from scripts.benchmark.chain import BLOCK_US, NODE, Chain
 from tests.unit.ledger.refusals import refused
 from tests.unit.node.reading import a_caller, new_readers
-from tests.unit.node.test_backing_up import backing_up
+from tests.unit.snapshots.test_backing_up import backing_up
 from twinledger.consensus import Index, NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId

@@ -10,7 +10,7 @@ from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2
 
 from tests.unit.ledger.refusals import only_refused, refused
-from tests.unit.node.test_consensus_wire import ENDS, GENESIS, MESSAGES, c
+from tests.unit.node.peers.test_consensus_wire import ENDS, GENESIS, MESSAGES, c
 from twinledger.consensus import NodeId
 from twinledger.consensus.settings import Settings
 from twinledger.ledger.errors import Code

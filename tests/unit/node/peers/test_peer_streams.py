@@ -11,8 +11,8 @@ import pytest
 
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
+from tests.unit.node.calls.test_shares import Clock
 from tests.unit.node.reading import new_readers
-from tests.unit.node.test_shares import Clock
 from twinledger.consensus import HeartbeatResponse, Message, NodeId, ReadRequest, Term, TimeoutNow
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.ledger.errors import Code, LedgerError

@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.client.looped import looped, until
 from tests.unit.consortium.heads.world import Branch, name_of, signed, witnesses
-from tests.unit.node.heads_network import Network, node_id
+from tests.unit.node.certifying.heads_network import Network, node_id
 from tests.walks.virtual_time import virtual_time
 from twinledger.node.certifying import wire as heads_wire
 from twinledger.v1.peer_service_pb2 import CosignatureBatch

@@ -13,7 +13,7 @@ from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain, signer
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import admit, create, put_rule, relate, set_, update
 from tests.unit.proofs.world import Book, witness_key
-from tests.unit.storage.test_twin_proofs import StoredState
+from tests.unit.storage.chain.test_twin_proofs import StoredState
 from tests.unit.storage.writing import chain as entries
 from tests.unit.storage.writing import persist
 from twinledger.client import Question
