@@ -19,19 +19,31 @@ def demo() -> None:
 
 
 VERBS = {
-    "keygen": Verb(f"{_HERE}.keygen", "keygen", "client", "Make a key for an identity."),
-    "genesis": Verb(f"{_HERE}.genesis", "genesis", "client", "Make and read genesis files."),
-    "node": Verb(f"{_HERE}.node", "node", "client", "Make, run and look at a node."),
-    "devnet": Verb(f"{_HERE}.devnet", "devnet", "node", "A local consortium of real processes."),
-    "demo": Verb(f"{_HERE}.verbs", "demo", "demo", "Demonstrations on real input."),
-    "identity": Verb(f"{_HERE}.identity", "identity", "client", "Admit and revoke identities."),
-    "access": Verb(f"{_HERE}.access", "access", "client", "Who may do what to a twin, and why."),
-    "twin": Verb(f"{_HERE}.twin", "twin", "client", "Change, read and watch twins."),
-    "tx": Verb(f"{_HERE}.tx", "tx", "client", "Submit transactions; ask what became of them."),
-    "block": Verb(f"{_HERE}.block", "block", "client", "Read blocks."),
-    "consortium": Verb(f"{_HERE}.consortium", "consortium", "client", "Members and their nodes."),
+    "keygen": Verb(f"{_HERE}.consortium.keygen", "keygen", "client", "Make a key for an identity."),
+    "genesis": Verb(
+        f"{_HERE}.consortium.genesis", "genesis", "client", "Make and read genesis files."
+    ),
+    "node": Verb(f"{_HERE}.nodes.commands", "node", "client", "Make, run and look at a node."),
+    "devnet": Verb(
+        f"{_HERE}.local.devnet", "devnet", "node", "A local consortium of real processes."
+    ),
+    "demo": Verb(f"{_HERE}.commands", "demo", "demo", "Demonstrations on real input."),
+    "identity": Verb(
+        f"{_HERE}.consortium.identity", "identity", "client", "Admit and revoke identities."
+    ),
+    "access": Verb(
+        f"{_HERE}.twins.access", "access", "client", "Who may do what to a twin, and why."
+    ),
+    "twin": Verb(f"{_HERE}.twins.commands", "twin", "client", "Change, read and watch twins."),
+    "tx": Verb(
+        f"{_HERE}.transactions.tx", "tx", "client", "Submit transactions; ask what became of them."
+    ),
+    "block": Verb(f"{_HERE}.transactions.block", "block", "client", "Read blocks."),
+    "consortium": Verb(
+        f"{_HERE}.consortium.commands", "consortium", "client", "Members and their nodes."
+    ),
     "verify": Verb(f"{_HERE}.verify", "verify", "client", "Check a proof, offline."),
-    "sim": Verb(f"{_HERE}.sim", "sim", "client", "Simulate consensus under faults."),
+    "sim": Verb(f"{_HERE}.local.sim", "sim", "client", "Simulate consensus under faults."),
 }
 
 

@@ -162,7 +162,9 @@ _HOMES: Final = {
     "twinledger.client.operations": "Change Operation",
     "twinledger.credentials.profile": "Profile TrustedNode",
     "twinledger.client.proofs": "Proof Question TrustedHead",
-    "twinledger.client.records.receipts": "Cursor Receipt ReceiptEvent Stage TransactionStatus Wait",
+    "twinledger.client.records.receipts": (
+        "Cursor Receipt ReceiptEvent Stage TransactionStatus Wait"
+    ),
     "twinledger.client.blocking.synchronous": "SyncLedger connect_sync",
     "twinledger.client.blocking.synchronous_operating": "SyncOperatedNode",
     "twinledger.client.sending.transactions": "SignedTransaction",

@@ -46,7 +46,7 @@ class Node:
         certificates: One, or two while one is exchanged for the other.
         disqualified: Whether this witness key was convicted of signing two histories: its
             cosignatures count no more, and its member's seat is empty until it has another key.
-        previous_key: The witness key that this one took over from (``ledger.heads.endorsement``); None
+        previous_key: The witness key that this one took over from (``heads.endorsement``); None
             for a member's first.
         previous_disqualified: Whether that key before was convicted itself.
     """

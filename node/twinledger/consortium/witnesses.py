@@ -1,11 +1,10 @@
-"""Who certifies: the witnesses of a consortium, how many must sign, and the certificates they make.
+"""The witnesses of a consortium, how many must sign, and the certificates they make.
 
-Every member has one witness: its node, which cosigns heads with a key used for nothing else.
-
-The set that is in force before a block certifies the head that ends at it, also when that block
-changes the set. The voice is the member's and not the key's: a key that took over from a known one
-speaks in its place when endorsements by the member's admins lead to it (``ledger.heads.endorsement``). So
-lost keys that were replaced hold up nothing, however many they are.
+Every member has one witness: its node, which cosigns heads with a key used for nothing else. The
+set in force before a block certifies the head that ends at that block, also when the block changes
+the set. A signature counts for the member, not for the key: a replacement key counts when
+endorsements by the member's admins lead to it from a known key (``ledger.heads.endorsement``). So
+lost keys that were replaced never hold up certification.
 """
 
 from __future__ import annotations

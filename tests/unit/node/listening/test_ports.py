@@ -34,7 +34,7 @@ import asyncio, itertools
 from functools import partial
 from tests.transport_keys import credential
 from twinledger.credentials.certificates import to_pem
-from twinledger.node import ports
+from twinledger.node.listening import ports
 from twinledger.node.listening.connections import Port
 from twinledger.node.listening.ports import ServedPort, Tls, new_server
 
