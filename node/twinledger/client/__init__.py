@@ -28,8 +28,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from twinledger.client import operations, proofs
-    from twinledger.client.blocking.synchronous import SyncLedger, connect_sync
-    from twinledger.client.blocking.synchronous_operating import SyncOperatedNode
+    from twinledger.client.blocking.generated import SyncLedger, SyncOperatedNode, connect_sync
     from twinledger.client.connecting import connect
     from twinledger.client.connection.failures import Expired, OutcomeUnknown, Rejected
     from twinledger.client.ledger import Ledger
@@ -165,8 +164,7 @@ _HOMES: Final = {
     "twinledger.client.records.receipts": (
         "Cursor Receipt ReceiptEvent Stage TransactionStatus Wait"
     ),
-    "twinledger.client.blocking.synchronous": "SyncLedger connect_sync",
-    "twinledger.client.blocking.synchronous_operating": "SyncOperatedNode",
+    "twinledger.client.blocking.generated": "SyncLedger SyncOperatedNode connect_sync",
     "twinledger.client.sending.transactions": "SignedTransaction",
     "twinledger.client.records.twins": (
         "Origin Property Relationship Trace TracedRelationship TracedTwin Twin TwinUpdate"

@@ -4,8 +4,9 @@ import asyncio
 import threading
 import time
 from collections.abc import AsyncGenerator, Awaitable, Iterable, Iterator
+from contextlib import AbstractAsyncContextManager, contextmanager
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final, Self, TypeVar
 
 from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.transactions import SignedTransaction
@@ -16,11 +17,11 @@ Item = TypeVar("Item")
 
 _CHUNK: Final = 64
 _CHUNK_SECONDS: Final = 0.02
-"""A slow source must not hold back the outcomes of what it gave before."""
+"""Bound on reading one chunk: a slow source must not delay the outcomes of earlier items."""
 
 
 class LoopThread:
-    """Runs there what is asked for here; any thread may ask."""
+    """An event loop in a background thread, which any other thread may call into."""
 
     def __init__(self) -> None:
         self._loop = asyncio.new_event_loop()
@@ -29,18 +30,36 @@ class LoopThread:
         )
         self._thread.start()
 
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.run(self._loop.shutdown_asyncgens())
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._thread.join()
+        self._loop.close()
+
+    @contextmanager
+    def enter(self, context: AbstractAsyncContextManager[Result]) -> Iterator[Result]:
+        """Enters an asynchronous context on the loop, and leaves it when the `with` ends."""
+        result = self.run(context.__aenter__())
+        try:
+            yield result
+        finally:
+            self.run(context.__aexit__(None, None, None))
+
     def run(self, awaitable: Awaitable[Result]) -> Result:
-        """Runs it over there and returns its result here."""
+        """Runs an awaitable on the loop and returns its result."""
         future = asyncio.run_coroutine_threadsafe(_awaited(awaitable), self._loop)
         try:
             return future.result()
         except BaseException:
-            # Ctrl-C ends the wait here; what is waited for must end too.
+            # Ctrl-C ends the wait; the task must end too.
             future.cancel()
             raise
 
     def iterate(self, items: AsyncGenerator[Item, None]) -> Iterator[Item]:
-        """Yields here what is yielded over there."""
+        """Yields the items of an asynchronous generator that runs on the loop."""
         try:
             while True:
                 try:
@@ -54,9 +73,9 @@ class LoopThread:
     def pump(
         self, pipeline: Pipeline, window: int, source: Iterable[SignedTransaction]
     ) -> Iterator[Outcome]:
-        """Feeds a pipeline over there from a source that is read, and may block, here.
+        """Feeds a pipeline from a source that is read in the caller's thread, and yields outcomes.
 
-        What the source raises is raised after the outcomes of all that it gave before.
+        An exception of the source is raised after the outcomes of all its earlier items.
         """
         failure: Exception | None = None
 
@@ -82,13 +101,6 @@ class LoopThread:
         if failure is not None:
             raise failure
 
-    def close(self) -> None:
-        """Ends the loop and its thread."""
-        self.run(self._loop.shutdown_asyncgens())
-        self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join()
-        self._loop.close()
-
 
 async def _awaited(awaitable: Awaitable[Result]) -> Result:
     return await awaitable
@@ -107,7 +119,7 @@ def _chunk(source: Iterator[Item], room: int) -> list[Item]:
 async def _exchange(
     pipeline: Pipeline, chunk: list[SignedTransaction]
 ) -> tuple[list[Outcome], int]:
-    """Adds a chunk; returns what is known and how much more may be added, at least one."""
+    """Adds a chunk; returns the finished outcomes and the free room, which is at least one."""
     pipeline.add(chunk)
     outcomes = pipeline.take_known()
     while not pipeline.room:

@@ -1,13 +1,16 @@
-"""The synchronous twin: the same calls, the same results, from any thread."""
+"""The blocking client: the same calls, the same results, from any thread."""
 
 import inspect
 import pickle
+import shutil
 import threading
 from collections.abc import AsyncGenerator, Iterator
+from pathlib import Path
 from typing import Any, get_args, get_origin
 
 import pytest
 
+from scripts.blocking_generator import OUTPUT, ROOT, generate
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.client import (
@@ -24,9 +27,12 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.access import Access
-from twinledger.client.blocking.synchronous_access import SyncAccess
-from twinledger.client.blocking.synchronous_operating import SyncOperatedNode
-from twinledger.client.blocking.synchronous_twins import SyncIdentities, SyncTwins
+from twinledger.client.blocking.generated import (
+    SyncAccess,
+    SyncIdentities,
+    SyncOperatedNode,
+    SyncTwins,
+)
 from twinledger.client.identities import Identities
 from twinledger.client.operating import OperatedNode
 from twinledger.client.twins import Twins
@@ -73,6 +79,19 @@ def test_both_return_the_same(face: type, twin: type) -> None:
             assert theirs == Iterator[get_args(ours)[0]], name  # type: ignore[misc]
         else:
             assert theirs == dict(PAIRS).get(ours, ours), name
+
+
+def test_submitting_many_takes_the_same_parameters() -> None:
+    assert _parameters(Ledger.submit_many) == _parameters(SyncLedger.submit_many)
+
+
+def test_a_new_asynchronous_method_gets_its_blocking_form(tmp_path: Path) -> None:
+    client = shutil.copytree(ROOT / "twinledger/client", tmp_path / "twinledger/client")
+    assert generate(tmp_path) == (ROOT / OUTPUT).read_text()
+    method = 'async def size(self, twin_id: str, *, exact: bool) -> int:\n        """Counts."""'
+    source = (client / "twins.py").read_text()
+    (client / "twins.py").write_text(source.replace("def __init__", f"{method}\n    def __init__"))
+    assert "return self._thread.run(self._async.size(twin_id, exact=exact))" in generate(tmp_path)
 
 
 def test_connecting_takes_the_same_parameters() -> None:
