@@ -29,7 +29,7 @@ from twinledger.ledger.keys import MessageSigner, SigningKey
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer, sign
-from twinledger.storage import DataFolder, Stores
+from twinledger.storage.folder.data_folder import DataFolder, Stores
 from twinledger.v1 import operation_pb2
 
 NODE = NodeId("utility-1")

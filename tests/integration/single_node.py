@@ -28,8 +28,8 @@ from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.configuration import load
 from twinledger.node.running import Node as RunningNode
-from twinledger.storage import DataFolder
 from twinledger.storage.disk.room import FreeBytes, free_bytes
+from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.v1 import ledger_service_pb2, operation_pb2, operator_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub

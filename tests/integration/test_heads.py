@@ -30,8 +30,9 @@ from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.heads.checkpoint import origin_of
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Section
-from twinledger.storage import DataFolder, HeadMark
 from twinledger.storage.chain.records import STATE_PREFIX
+from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.heads.mark import HeadMark
 from twinledger.twins.state_keys import property_key
 
 CALLS = 16

@@ -12,7 +12,7 @@ import pytest
 from tests.integration.single_node import SingleNode
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger.key_file import SealCost, StoredKey
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 EX_DATAERR, EX_CONFIG = 65, 78
 

@@ -25,7 +25,8 @@ from twinledger.ledger.transaction import sign
 from twinledger.node.configuration import load
 from twinledger.node.foundation import Foundation
 from twinledger.node.running import Node
-from twinledger.storage import ChainProofs, DataFolder
+from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 

@@ -17,7 +17,7 @@ from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.ledger.governance_operations import ChangeProtocol
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 CALLS = 4
 NEWER = (str(Path(__file__).with_name("newer_node.py")),)

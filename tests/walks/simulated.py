@@ -62,7 +62,7 @@ from twinledger.node.ordering import preparation
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.running import Node
 from twinledger.proofs import standing, verify
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 FOUNDERS: Final = 4
 NEWCOMERS_MAX: Final = 2

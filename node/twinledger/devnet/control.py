@@ -13,7 +13,7 @@ from twinledger.devnet.process import NodeProcess
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 LEADER: Final = "leader"
 """Stands for the node that leads now, wherever a node's name is asked for."""

@@ -30,7 +30,7 @@ from twinledger.devnet.layout import (
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 HOST: Final = "127.0.0.1"
 NODES_MAX: Final = 20

@@ -15,7 +15,7 @@ from twinledger.credentials.node_keys import check_public_keys, public_transport
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.configuration import load
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 Nodes: TypeAlias = Sequence[tuple[MemberName, Node]]
 

@@ -44,9 +44,9 @@ from twinledger.ledger.names import MemberName
 from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.storage import DataFolder, Stores
 from twinledger.storage.disk.room import RESERVE_BYTES
 from twinledger.storage.folder.copy import opened_copy
+from twinledger.storage.folder.data_folder import DataFolder, Stores
 from twinledger.storage.log.check import followers
 from twinledger.storage.log.records import Position
 from twinledger.storage.snapshots.files import SnapshotFiles

@@ -25,7 +25,8 @@ from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import HeadClaim
-from twinledger.storage import DataFolder, PeerMemory, Shown, Stores
+from twinledger.storage.folder.data_folder import DataFolder, Stores
+from twinledger.storage.folder.peer_memory import PeerMemory, Shown
 from twinledger.v1.peer_service_pb2 import PeerHello
 
 Nodes: TypeAlias = Sequence[tuple[MemberName, NodeRecord]]

@@ -23,7 +23,9 @@ from twinledger.node.configuration import load
 from twinledger.node.logs import configure_logs
 from twinledger.node.open_files import raise_limit
 from twinledger.node.running import Node
-from twinledger.storage import DataFolder, LastExit, StorageFailure
+from twinledger.storage.disk.failure import StorageFailure
+from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.folder.last_exit import LastExit
 
 _HAND_OVER_S: Final = 0.0005
 """After so long a busy thread hands the interpreter to the event loop; Python's own is 5 ms."""

@@ -13,7 +13,7 @@ from typing import Final, ParamSpec, TypeVar
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.configuration import ConnectionsSection
-from twinledger.storage import OutOfFiles
+from twinledger.storage.disk.failure import OutOfFiles
 
 _ENOUGH: Final = 65_536
 """More than all shares and the reserve; a greater limit helps nothing."""

@@ -24,7 +24,8 @@ from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.validity import ValidityWatch
 from twinledger.node.serving import Ports
 from twinledger.node.tiles.answers import Tiles
-from twinledger.storage import DataFolder, OutOfFiles
+from twinledger.storage.disk.failure import OutOfFiles
+from twinledger.storage.folder.data_folder import DataFolder
 
 _HOUSEKEEPING_S: Final = 0.2
 _LOOK_FOR_KEYS_S: Final = 1.0

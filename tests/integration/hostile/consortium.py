@@ -27,7 +27,7 @@ from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import Signer
 from twinledger.node.configuration import load
 from twinledger.node.running import Node
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 T = TypeVar("T")
 HONEST = ("a", "b", "c")

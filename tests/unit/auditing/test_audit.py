@@ -14,7 +14,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.auditing.findings import Finding, Report
-from twinledger.storage import DataFolder
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     encode_height,
@@ -24,6 +23,7 @@ from twinledger.storage.chain.records import (
     update_key,
 )
 from twinledger.storage.chain.tree_records import OLDEST_KEY
+from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.log.records import entry_key
 
 

@@ -11,13 +11,13 @@ from tests.unit.auditing.test_audit import edit, flipped, found
 from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.consensus import Index
 from twinledger.maintenance.auditing.audit import audit_folder
-from twinledger.storage import DataFolder
 from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
     header_key,
     receipts_key,
     update_key,
 )
+from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.log.records import entry_key
 from twinledger.storage.snapshots.files import SnapshotFolder
 from twinledger.storage.snapshots.switch import commit_switch, prepare_switch

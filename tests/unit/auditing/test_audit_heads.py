@@ -19,7 +19,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.auditing.damage import damages
 from twinledger.maintenance.auditing.drill import exercise
-from twinledger.storage import ChainProofs
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.folder.copy import copy_folder
 from twinledger.storage.heads.mark import HeadMark, SignedMark
 from twinledger.storage.heads.records import NEWEST_KEY, change_key, members_key

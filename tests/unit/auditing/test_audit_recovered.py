@@ -20,7 +20,7 @@ from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.recovery import begin_folder, survivor
-from twinledger.storage import ChainProofs
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import header_key, receipts_key
 from twinledger.storage.heads.mark import HeadMark, SignedMark
 from twinledger.storage.heads.records import NEWEST_KEY, change_key, members_key

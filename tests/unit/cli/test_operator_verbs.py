@@ -13,8 +13,8 @@ from tests.unit.cli.test_twin import sent
 from tests.unit.client.fake_node import FakeNode
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Identity, OutcomeUnknown, SignedTransaction
-from twinledger.storage import DataFolder, LastExit
-from twinledger.storage.folder.last_exit import write_last_exit
+from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.folder.last_exit import LastExit, write_last_exit
 from twinledger.v1.consortium_service_pb2 import IdentityRecord
 from twinledger.v1.operation_pb2 import ROLE_DEVICE
 

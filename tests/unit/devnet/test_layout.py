@@ -11,7 +11,7 @@ from twinledger.consortium.files.genesis import Genesis
 from twinledger.devnet.creation import NODES_MAX, Settings, create, toml_of
 from twinledger.devnet.layout import Layout
 from twinledger.node.configuration import load
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 
 @pytest.fixture(scope="module")

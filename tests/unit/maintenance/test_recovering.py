@@ -33,7 +33,8 @@ from twinledger.maintenance.recovery import Survivor, begin_folder, survivor
 from twinledger.maintenance.recovery_files import check_unused, make_draft
 from twinledger.node.ordering.governor import Judge
 from twinledger.node.snapshots.certifying import CertifiedHeads
-from twinledger.storage import ChainProofs, DataFolder
+from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.record import decode_boot
 
 FORK, END = 20, 30

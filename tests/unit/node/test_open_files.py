@@ -7,7 +7,7 @@ import pytest
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.configuration import ConnectionsSection
 from twinledger.node.open_files import shares_of, when_files_open
-from twinledger.storage import OutOfFiles
+from twinledger.storage.disk.failure import OutOfFiles
 
 WANTED = ConnectionsSection()
 

@@ -17,7 +17,7 @@ from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
 from twinledger.node.snapshots import certifying as snapshot_certifying
 from twinledger.node.snapshots.certifying import CertifiedHeads
-from twinledger.storage import ChainProofs
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.v1.peer_service_pb2 import GetCertificatesResponse, PeerHello
 

@@ -22,7 +22,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import sign
-from twinledger.storage import ChainProofs
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import (
     UpdatePlace,
     block_updates_key,

@@ -22,8 +22,9 @@ from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.verify import verify
-from twinledger.storage import ChainProofs, DataFolder, Stores
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.set_changes import set_changes
+from twinledger.storage.folder.data_folder import DataFolder, Stores
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.storage.snapshots.set_certificates import (
     CERTIFICATES_NAME,

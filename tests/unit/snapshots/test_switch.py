@@ -15,8 +15,8 @@ from tests.unit.snapshots.test_install import flip, remade
 from twinledger.consensus import HardState, Index, Persist, Term
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.snapshots.fetching import SnapshotFetching
-from twinledger.storage import DataFolder
 from twinledger.storage.chain.records import receipts_key
+from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.log.records import Position
 from twinledger.storage.log.store import LogStore
 from twinledger.storage.snapshots import switch as snapshot_switch

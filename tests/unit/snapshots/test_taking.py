@@ -26,7 +26,7 @@ from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.peer_service import PeerService
 from twinledger.node.services.updates import Updates
 from twinledger.node.snapshots.taking import SnapshotTaking
-from twinledger.storage import ChainProofs
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.snapshots.content import remembered
 from twinledger.storage.snapshots.files import SnapshotFolder
 from twinledger.v1 import ledger_service_pb2 as pb

@@ -29,7 +29,7 @@ RESERVE = 1 << 20
 OPENER = """
 import sys
 from pathlib import Path
-from twinledger.storage import DataFolder
+from twinledger.storage.folder.data_folder import DataFolder
 
 DataFolder.open(Path(sys.argv[1]))
 """

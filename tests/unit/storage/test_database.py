@@ -110,7 +110,7 @@ def test_a_disk_that_fails_otherwise_is_told_from_a_full_one(tmp_path: Path) -> 
 NO_MORE_FILES = """
 import resource, sys
 from pathlib import Path
-from twinledger.storage import OutOfFiles
+from twinledger.storage.disk.failure import OutOfFiles
 from twinledger.storage.disk.database import WRITE_BUFFER_BYTES, Database
 
 database = Database(Path(sys.argv[1]), "", create=True, cache_bytes=1 << 20)

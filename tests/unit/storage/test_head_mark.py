@@ -11,8 +11,8 @@ from tests.unit.storage.power import flip_bit
 from tests.unit.storage.writing import append, create_log, open_log, persist
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage import DataFolder, HeadMark, SignedMark
-from twinledger.storage.heads.mark import NextSigner
+from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.heads.mark import HeadMark, NextSigner, SignedMark
 
 KEY = bytes(range(32))
 ORIGIN = f"twinledger/{'ab' * 32}/epoch-12"

@@ -7,8 +7,7 @@ import pytest
 
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage import PeerMemory, Shown
-from twinledger.storage.folder.peer_memory import OVERTAKEN_S
+from twinledger.storage.folder.peer_memory import OVERTAKEN_S, PeerMemory, Shown
 
 PEER = NodeId("other-1")
 

@@ -19,7 +19,7 @@ from twinledger.node.calls.intake import Sender
 from twinledger.node.calls.methods import Audience, require_audience
 from twinledger.node.calls.rates import Rates
 from twinledger.node.clock import Clock
-from twinledger.storage import ChainStore
+from twinledger.storage.chain.store import ChainStore
 
 _TOKENS_KEPT: Final = 4096
 """Tokens whose signatures were checked: a client uses each for a while."""

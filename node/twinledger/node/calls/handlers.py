@@ -38,7 +38,7 @@ from twinledger.node.calls.methods import Audience, Method, method_of
 from twinledger.node.calls.readers import Readers, serialized
 from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers import bounds as peer_bounds
-from twinledger.storage import OutOfFiles
+from twinledger.storage.disk.failure import OutOfFiles
 
 ERROR_DOMAIN: Final = "twinledger"
 MAX_DETAIL_BYTES: Final = 512

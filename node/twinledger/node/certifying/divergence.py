@@ -20,7 +20,8 @@ from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.node.certifying.asking import HeadAsking
 from twinledger.node.certifying.state_difference import changed_keys, state_difference
 from twinledger.node.peers.transport import Peer
-from twinledger.storage import ChainStore, StoredBlock
+from twinledger.storage.chain.reader import StoredBlock
+from twinledger.storage.chain.store import ChainStore
 from twinledger.v1.block_pb2 import Block
 from twinledger.v1.peer_service_pb2 import (
     GetExecutedRequest,

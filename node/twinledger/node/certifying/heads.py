@@ -33,7 +33,9 @@ from twinledger.node.certifying.asking import HeadAsking
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
 from twinledger.node.peers.transport import Peer, Transport
-from twinledger.storage import HeadBook, HeadMark, LogStore, SignedMark
+from twinledger.storage.heads.book import HeadBook
+from twinledger.storage.heads.mark import HeadMark, SignedMark
+from twinledger.storage.log.store import LogStore
 from twinledger.v1.peer_service_pb2 import CosignatureBatch
 
 SAVE_S: Final = 0.2

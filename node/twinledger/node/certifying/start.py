@@ -16,7 +16,8 @@ from twinledger.execution.results import Execution
 from twinledger.ledger.heads.checkpoint import origin_of
 from twinledger.ledger.heads.evidence import decode_evidence
 from twinledger.node.foundation import Foundation
-from twinledger.storage import ChainStore, HeadBook
+from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.heads.book import HeadBook
 from twinledger.storage.heads.records import size_of
 
 logger = logging.getLogger(__name__)

@@ -9,7 +9,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.node.peers.bounds import KEYS_MAX
-from twinledger.storage import StoredBlock
+from twinledger.storage.chain.reader import StoredBlock
 from twinledger.storage.chain.trees import ChainTrees
 from twinledger.twins.records import Twin, twin_leaf
 from twinledger.twins.state_keys import (

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.ordering.replica import Replica
-from twinledger.storage import DiskRoom
+from twinledger.storage.disk.room import DiskRoom
 
 _RETRY_AFTER_US = 5_000_000
 

@@ -20,9 +20,9 @@ from twinledger.ledger.names import MemberName
 from twinledger.node.monitoring.duties import lacking_majority
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.node_records import NodeRecords
-from twinledger.storage import ChainStore, StorageFailure
+from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.disk.durable_file import write_durably
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import StorageFailure, os_failure
 
 _FILE: Final = "shut-out"
 

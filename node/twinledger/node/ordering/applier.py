@@ -15,7 +15,7 @@ from twinledger.execution.work import work_of
 from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.preparation import Preparation
-from twinledger.storage import ChainStore
+from twinledger.storage.chain.store import ChainStore
 
 logger = logging.getLogger(__name__)
 

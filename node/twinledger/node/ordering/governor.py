@@ -24,7 +24,7 @@ from twinledger.execution.faults import OwnState
 from twinledger.execution.overlay import Overlay
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.ordering.replica import Replica
-from twinledger.storage import ChainStore
+from twinledger.storage.chain.store import ChainStore
 
 PATIENCE: Final = 50
 """Steps, of 0.2 s each, for which a node stays that may be needed to certify that it leaves."""

@@ -33,7 +33,8 @@ from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.arrivals import Arrivals
 from twinledger.node.ordering.defiance import Defiance
 from twinledger.node.peers.transport import Transport
-from twinledger.storage import LogStore, PeerMemory
+from twinledger.storage.folder.peer_memory import PeerMemory
+from twinledger.storage.log.store import LogStore
 
 _PACE_S: Final = 0.5
 """How often elections are suited to the distance of the other nodes, which seldom changes."""

@@ -38,8 +38,8 @@ from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.pieces import in_pieces
 from twinledger.node.turns import Account
-from twinledger.storage import ChainStore
 from twinledger.storage.chain.records import Location
+from twinledger.storage.chain.store import ChainStore
 
 _REFUSED: Final = Account("refused", "")
 """For whom is prepared again what the leader refused."""

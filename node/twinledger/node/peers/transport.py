@@ -26,7 +26,7 @@ from twinledger.node.clock import SIGNAL_S, Clock
 from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX, read_answer
 from twinledger.node.peers.dialling import Dialling, Way
-from twinledger.storage import OutOfFiles, StorageFailure
+from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
 from twinledger.v1.peer_service_pb2 import (
     DESCRIPTOR,
     ClockSignal,

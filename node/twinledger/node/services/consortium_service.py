@@ -16,7 +16,8 @@ from twinledger.consortium.protocol import PROTOCOL_KEY
 from twinledger.ledger.names import IdentityName
 from twinledger.node.services.paging import page_size
 from twinledger.node.services.rendering import identity_message, member_message
-from twinledger.storage import ChainReader, ChainStore
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import consortium_service_pb2 as pb
 
 

@@ -20,8 +20,8 @@ from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, error_message, status_message
 from twinledger.node.turns import Account
-from twinledger.storage import ChainStore
 from twinledger.storage.chain.records import Location
+from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import READ_ALL
 from twinledger.v1 import block_pb2
 from twinledger.v1 import ledger_service_pb2 as pb

@@ -24,7 +24,7 @@ from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
 from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.snapshots.backup import BackingUp
-from twinledger.storage import ChainStore
+from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import operator_service_pb2 as pb
 
 _ROLES: Final = {

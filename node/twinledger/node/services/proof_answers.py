@@ -11,7 +11,9 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.history_proof import encode_way
 from twinledger.node.peers.bounds import CERTIFICATES_MAX
 from twinledger.node.services.rendering import block_message
-from twinledger.storage import ChainProofs, ChainSnapshot, ChainStore, HeadBook
+from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.storage.chain.store import ChainSnapshot, ChainStore
+from twinledger.storage.heads.book import HeadBook
 from twinledger.twins.state_keys import TWINS
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1 import peer_service_pb2 as pb

@@ -16,9 +16,10 @@ from twinledger.node.services.visibility import Sight
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
-from twinledger.storage import ChainReader, ChainStore
 from twinledger.storage.chain.proofs import ChainProofs, ProvenLeaf, ProvenTwin, ProvenValue
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location, UpdatePlace
+from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

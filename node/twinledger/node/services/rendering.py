@@ -11,7 +11,7 @@ from twinledger.ledger.operations import Section
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, Standing, Waiting
-from twinledger.storage import StoredBlock
+from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.records import Origin, Property, Relationship, Twin
 from twinledger.v1 import (
     block_pb2,

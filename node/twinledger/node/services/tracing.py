@@ -10,7 +10,8 @@ from twinledger.node.calls.authentication import Caller
 from twinledger.node.services.visibility import Sight
 from twinledger.queries.edges import Direction
 from twinledger.queries.trace import trace
-from twinledger.storage import ChainReader, ChainStore
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.reading import load_twin, relationships
 from twinledger.v1 import twin_service_pb2 as pb
 

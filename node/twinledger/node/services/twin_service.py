@@ -19,7 +19,8 @@ from twinledger.node.services.tracing import traced
 from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
 from twinledger.node.services.visibility import Sight
 from twinledger.node.services.watchers import Watcher, Watchers
-from twinledger.storage import ChainReader, ChainStore
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.reading import properties, relationships
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import TWINS

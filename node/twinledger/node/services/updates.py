@@ -18,7 +18,8 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import operation_messages
-from twinledger.storage import ChainReader, ChainStore, StoredBlock
+from twinledger.storage.chain.reader import ChainReader, StoredBlock
+from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import operation_pb2, transaction_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 

@@ -13,7 +13,7 @@ from twinledger.ledger.access import RELATIONSHIPS, WHOLE_TWIN, Permission, subj
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller
-from twinledger.storage import ChainReader
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin

@@ -15,7 +15,7 @@ from typing import Final
 from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.gate import Gate
-from twinledger.storage import Stores
+from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.log.records import encode_entry, entry_key
 from twinledger.storage.snapshots.files import SnapshotFolder
 from twinledger.storage.snapshots.format import CHUNK_BYTES, encode_chunks

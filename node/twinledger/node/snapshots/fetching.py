@@ -18,7 +18,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.transport import Peer
 from twinledger.node.snapshots.certifying import check_certified
-from twinledger.storage import DataFolder, OutOfFiles, StorageFailure
+from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
+from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.format import Manifest, snapshot_invalid
 from twinledger.storage.snapshots.offer import matches

@@ -15,8 +15,11 @@ from typing import Final
 
 from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage import ChainSnapshot, ChainStore, HeadBook, LogStore, OutOfFiles
+from twinledger.storage.chain.store import ChainSnapshot, ChainStore
+from twinledger.storage.disk.failure import OutOfFiles
+from twinledger.storage.heads.book import HeadBook
 from twinledger.storage.log.records import Position
+from twinledger.storage.log.store import LogStore
 from twinledger.storage.snapshots.content import remembered, renewed_bytes, take_snapshot
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.storage.snapshots.format import Manifest

@@ -12,7 +12,7 @@ from twinledger.ledger.heads.note import SignedNote
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.trees.history_tree import Place
 from twinledger.node.tiles.naming import HEIGHT, Tile
-from twinledger.storage import ChainStore
+from twinledger.storage.chain.store import ChainStore
 
 CHECKPOINT: Final = "checkpoint"
 _LENGTH: Final = struct.Struct(">H")

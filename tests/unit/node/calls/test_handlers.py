@@ -24,7 +24,7 @@ from twinledger.node.calls.handlers import Entrance, LetIn, abort, network_of, s
 from twinledger.node.calls.intake import Intake, Sender
 from twinledger.node.calls.methods import FIELDS, Audience, Method
 from twinledger.node.calls.readers import Readers
-from twinledger.storage import OutOfFiles
+from twinledger.storage.disk.failure import OutOfFiles
 
 SOFT_LIMIT_BYTES = 8192
 """gRPC's default for all metadata of an answer; what is larger may be dropped with its code."""

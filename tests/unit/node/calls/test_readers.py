@@ -16,7 +16,7 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls import readers
 from twinledger.node.calls.readers import THREADS, ReadEnded, check_read
-from twinledger.storage import ChainProofs
+from twinledger.storage.chain.proofs import ChainProofs
 
 
 class Gate:

@@ -15,7 +15,8 @@ from twinledger.node.certifying.asking import HeadAsking
 from twinledger.node.peers.bounds import CERTIFICATES_MAX
 from twinledger.node.peers.transport import Transport
 from twinledger.node.services.proof_answers import ProofAnswers
-from twinledger.storage import ChainStore, HeadBook
+from twinledger.storage.chain.store import ChainStore
+from twinledger.storage.heads.book import HeadBook
 from twinledger.v1.peer_service_pb2 import (
     GetCertificatesRequest,
     GetCertificatesResponse,

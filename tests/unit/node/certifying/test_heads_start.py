@@ -9,7 +9,7 @@ from tests.unit.proofs.world import World
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.witnesses import witness_set
 from twinledger.node.certifying.start import open_changes
-from twinledger.storage import HeadBook
+from twinledger.storage.heads.book import HeadBook
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Configuration, Index, NodeId, Verdict
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.ordering.governor import Judge
-from twinledger.storage import ChainReader
+from twinledger.storage.chain.reader import ChainReader
 
 STRANGER = NodeId("stranger")
 NOW = Configuration((NODE,))

@@ -21,7 +21,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.clock import Clock
 from twinledger.node.peers.dialling import Dialling, Way
 from twinledger.node.peers.transport import MAX_QUEUED_BYTES, Peer, Transport
-from twinledger.storage import StorageFailure
+from twinledger.storage.disk.failure import StorageFailure
 from twinledger.v1 import peer_service_pb2 as pb
 from twinledger.v1.peer_service_pb2_grpc import (
     PeerServiceServicer,

@@ -19,7 +19,7 @@ from twinledger.ledger.roles import Role
 from twinledger.node.services.proving import Proving
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.verify import verify
-from twinledger.storage import ChainProofs
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.v1 import ledger_service_pb2 as pb
 
 TWIN = "pump-2"
