@@ -17,7 +17,7 @@ from twinledger.client import Identity, Profile
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId
 from twinledger.maintenance.auditing.audit import audit_folder
-from twinledger.storage.backup import restore_backup
+from twinledger.maintenance.backup import restore_backup
 from twinledger.storage.folder.data_folder import DataFolder
 
 DEADLINE_S = 120.0

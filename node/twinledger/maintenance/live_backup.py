@@ -15,7 +15,7 @@ from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.backup_folder import BackupFolder, backup_invalid
+from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 _PART_S: Final = 60.0

@@ -13,10 +13,10 @@ from tests.unit.snapshots.test_set_certificates import certificate, of_changes, 
 from twinledger.consensus import Index, NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.maintenance.backup import restore_backup, write_backup
+from twinledger.maintenance.backup_folder import BackupFolder
 from twinledger.maintenance.live_backup import Taking
 from twinledger.node.snapshots.backup import MAX_BACKUPS, BackingUp
-from twinledger.storage.backup import restore_backup, write_backup
-from twinledger.storage.backup_folder import BackupFolder
 from twinledger.storage.snapshots.format import CHUNK_BYTES
 from twinledger.storage.snapshots.set_certificates import read_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse

@@ -46,7 +46,7 @@ def backup(
     out = paths[-1]
     with failures_told():
         if name is None:
-            height = load_part("twinledger.storage.backup", "node").write_backup(paths[0], out)
+            height = load_part("twinledger.maintenance.backup", "node").write_backup(paths[0], out)
         else:
             part = load_part("twinledger.maintenance.live_backup", "node")
             height = part.back_up_running(name, devnet, profile, key, out)
@@ -70,7 +70,7 @@ def restore(source: Path, node_id: str, folder: Path, as_json: bool) -> None:
     The folder can be audited at once. It has no right to vote or to sign, whatever keys lie beside
     it: its node takes part when the members have recorded it under its new id.
     """
-    part = load_part("twinledger.storage.backup", "node")
+    part = load_part("twinledger.maintenance.backup", "node")
     with failures_told():
         height = part.restore_backup(source, folder, NodeId(node_id))
     if as_json:

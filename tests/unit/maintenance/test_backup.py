@@ -21,7 +21,7 @@ from twinledger.consensus import (
 )
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
-from twinledger.storage.backup import restore_backup, write_backup
+from twinledger.maintenance.backup import restore_backup, write_backup
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.heads.records import size_of
 from twinledger.storage.snapshots.set_certificates import read_certificates

@@ -15,7 +15,7 @@ from twinledger.consensus import Entry, Index, NodeId, Persist
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import is_name, shown
-from twinledger.storage.backup_folder import BackupFolder, backup_invalid, check_follows
+from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid, check_follows
 from twinledger.storage.disk.failure import os_failure
 from twinledger.storage.disk.room import RESERVE_BYTES
 from twinledger.storage.folder.copy import opened_copy, refuse_within
