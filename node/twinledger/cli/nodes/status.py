@@ -118,7 +118,7 @@ async def ask_status(
 
 def _last_exit(config: Path) -> dict[str, Any] | None:
     settings = load_part("twinledger.node.configuration", "node").load(config)
-    storage = load_part("twinledger.storage", "node")
+    storage = load_part("twinledger.storage.folder.data_folder", "node")
     last = storage.DataFolder.last_exit(settings.node.data_dir)
     return asdict(last) if last else None
 

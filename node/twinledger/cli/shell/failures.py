@@ -38,7 +38,7 @@ def error_json(error: LedgerError) -> dict[str, str]:
 @contextmanager
 def failures_told() -> Iterator[None]:
     """A disk that refuses is told as an error of the catalogue."""
-    failure = load_part("twinledger.storage", "node").StorageFailure
+    failure = load_part("twinledger.storage.disk.failure", "node").StorageFailure
     try:
         yield
     except failure as error:
