@@ -1,10 +1,7 @@
-"""Questions about how twins hang together: trace, path, impact, cycle, topological order.
+"""Queries over the graph of twins. There is one: `trace`.
 
-Every question is a pure function over an edge source that the caller gives: two callables that
-tell the relationships out of and into one twin. So a question about a small neighbourhood never
-loads the whole graph, and the same question can be asked of any height the caller can read. Nothing
-here opens a store, checks who may read, or knows what a relationship means.
-
-Read in this order: edges (the words), trace (the walk that everything else stands on), graph, paths
-(path, cycle, topological order), impact (what a failure cuts off).
+A query is a pure function over two callables from the caller, which return the relationships out
+of and into one twin. So a query about a small neighbourhood never loads the whole graph, and it
+works at any height that the caller can read. Nothing here opens a store, checks access rights, or
+knows what a relationship means.
 """

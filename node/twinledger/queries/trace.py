@@ -1,27 +1,49 @@
-"""Trace: what lies up or down the relationships of a twin, nearest first."""
+"""Trace: the twins upstream or downstream of a twin, nearest first."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
-
-from twinledger.queries.edges import Direction, Edges, EdgeSource, Relationship, TwinId, far_end
+from enum import Enum
+from typing import NamedTuple
 
 MAX_DEPTH = 1_000
 MAX_TWINS = 100_000
+
+TwinId = str
+
+EdgeSource = Callable[[TwinId], Iterable[tuple[str, TwinId]]]
+"""Returns (name, other twin) for each relationship on one side of a twin, in any order."""
+
+
+class Direction(Enum):
+    """The direction in which relationships are followed."""
+
+    DOWNSTREAM = "downstream"
+    """From source to target."""
+    UPSTREAM = "upstream"
+    """From target to source."""
+
+
+class Relationship(NamedTuple):
+    """One relationship, from its source to its target whatever the direction of the trace."""
+
+    source: TwinId
+    name: str
+    target: TwinId
 
 
 @dataclass(frozen=True, slots=True)
 class Trace:
     """The neighbourhood that a trace reached.
 
-    It does not depend on the order in which the edge source tells its edges.
+    It does not depend on the order in which an edge source returns its edges.
     """
 
     depths: dict[TwinId, int]
     """The fewest steps from the start to each twin; nearest first, then by id."""
     relationships: list[Relationship]
-    """Every relationship between two of the twins, in the order it was met."""
+    """Every relationship between two of the twins, in the order in which it was visited."""
     truncated: bool
-    """True when a relationship leads on to a twin that a limit left out."""
+    """True if a relationship leads to a twin that a limit left out."""
 
 
 def trace(
@@ -33,11 +55,11 @@ def trace(
     outgoing: EdgeSource,
     incoming: EdgeSource,
 ) -> Trace:
-    """Follow relationships breadth first from a twin.
+    """Follows relationships breadth first from a twin.
 
     Args:
-        start: Where to begin; it stands in the answer at depth 0, known to the source or not.
-        direction: DOWNSTREAM from source to target, UPSTREAM the other way.
+        start: The first twin. It is in the result at depth 0, even if it has no edges.
+        direction: DOWNSTREAM from source to target, UPSTREAM from target to source.
         max_depth: How many steps at most, 0 or more.
         names: Follow only relationships of these names; empty: all.
         max_twins: How many twins at most, the start included, 1 or more. When it cuts a level,
@@ -52,25 +74,38 @@ def trace(
         raise ValueError(f"max_depth must lie between 0 and {MAX_DEPTH}, not {max_depth}")
     if not 1 <= max_twins <= MAX_TWINS:
         raise ValueError(f"max_twins must lie between 1 and {MAX_TWINS}, not {max_twins}")
-    return walk(Edges.of(outgoing, incoming, names), start, direction, max_depth, max_twins)
+    downstream = direction is Direction.DOWNSTREAM
+
+    def edges_of(twin: TwinId) -> list[Relationship]:
+        if downstream:
+            edges = {Relationship(twin, name, other) for name, other in outgoing(twin)}
+        else:
+            edges = {Relationship(other, name, twin) for name, other in incoming(twin)}
+        return sorted(edge for edge in edges if not names or edge.name in names)
+
+    return _walk(edges_of, start, downstream, max_depth, max_twins)
 
 
-def walk(
-    edges: Edges, start: TwinId, direction: Direction, max_depth: int, max_twins: int
+def _walk(
+    edges_of: Callable[[TwinId], list[Relationship]],
+    start: TwinId,
+    downstream: bool,
+    max_depth: int,
+    max_twins: int,
 ) -> Trace:
-    """Trace over edges whose filter is already set, without checking the limits."""
     depths = {start: 0}
-    met: list[Relationship] = []
+    visited: list[Relationship] = []
     level = [start]
-    # The last level is asked for its edges too: they tell whether anything was left out, and they
-    # may run between twins that were reached.
+    # The edges of the last level are read too: they reveal whether anything was left out, and they
+    # may connect twins that were reached.
     for depth in range(1, max_depth + 2):
-        leaving = [edge for twin in level for edge in edges.leaving(twin, direction)]
-        met.extend(leaving)
+        edges = [edge for twin in level for edge in edges_of(twin)]
+        visited.extend(edges)
         room = max_twins - len(depths) if depth <= max_depth else 0
-        level = sorted({far_end(edge, direction) for edge in leaving} - depths.keys())[:room]
+        reached = {edge.target if downstream else edge.source for edge in edges}
+        level = sorted(reached - depths.keys())[:room]
         depths.update(dict.fromkeys(level, depth))
         if not level:
             break
-    kept = [edge for edge in met if edge.source in depths and edge.target in depths]
-    return Trace(depths, kept, truncated=len(kept) < len(met))
+    inside = [edge for edge in visited if edge.source in depths and edge.target in depths]
+    return Trace(depths, inside, truncated=len(inside) < len(visited))

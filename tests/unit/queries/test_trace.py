@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from twinledger.queries.edges import Direction, Relationship
-from twinledger.queries.trace import Trace, trace
+from twinledger.queries.trace import Direction, Relationship, Trace, trace
 
 TWINS = [f"t{number}" for number in range(8)]
 EDGES = st.sets(

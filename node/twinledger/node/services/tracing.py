@@ -8,8 +8,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller
 from twinledger.node.services.visibility import Sight
-from twinledger.queries.edges import Direction
-from twinledger.queries.trace import trace
+from twinledger.queries.trace import Direction, trace
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.reading import load_twin, relationships
