@@ -44,8 +44,8 @@ from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer, parse, sign
 from twinledger.storage.chain.records import STATE_PREFIX
-from twinledger.storage.disk.damage import REBUILD_CHAIN
 from twinledger.storage.disk.database import Database
+from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.twins.policy import Policy, policy_key
 from twinledger.v1.operation_pb2 import Operation
 

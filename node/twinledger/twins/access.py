@@ -20,6 +20,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from functools import lru_cache
+from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.access import (
@@ -36,7 +37,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.roles import Role
 from twinledger.twins.policy import NO_POLICY, Policy
-from twinledger.twins.sign_off import signed_enough
 
 KEEPERS = frozenset({Role.ADMIN, Role.OPERATOR})
 """May create their member's twins, and take over those that another member hands them."""
@@ -169,3 +169,27 @@ _OWNER_ADMIN_KEEPS = Permission.ADMINISTER | Permission.READ
 
 def _denied(permission: Permission, path: str) -> str:
     return f"{(permission.name or '').lower()} {path or 'the whole twin'}"
+
+
+def signed_enough(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> bool:
+    """Whether as many authors as required each sign for a party of their own.
+
+    Parties may overlap: a member, those of its identities that have a role, and one of these. As
+    each lies within the next, no other assignment counts more authors than the one in which the
+    narrowest parties choose first.
+    """
+    free = {party.text for party in sign_off.parties}
+    left = [subjects_of(author.identity, author.role) for author in authors]
+    for width in range(_WIDTHS):
+        waiting = []
+        for subjects in left:
+            if subjects[width] in free:
+                free.remove(subjects[width])
+            else:
+                waiting.append(subjects)
+        left = waiting
+    return len(sign_off.parties) - len(free) >= sign_off.required
+
+
+_WIDTHS: Final = 3
+"""An identity, its member's role, its member: a party is never everyone."""

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger import domains
-from twinledger.ledger.canonical import Timestamp, encode
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins import state_keys
+from twinledger.twins.history import next_head
 from twinledger.twins.records import Origin, Twin
 from twinledger.twins.tree import leaf_salt
 
@@ -84,44 +84,25 @@ def next_version(twin: Twin, place: Place, property_count: int | None = None) ->
     """
     version = twin.version + 1
     count = twin.property_count if property_count is None else property_count
-    # Not dataclasses.replace: that takes three times as long, and this is the hot path.
-    return Twin(
-        twin.twin_id,
-        twin.model,
-        twin.owner,
-        version,
-        _next_head(twin, version, place),
-        twin.retired,
-        twin.successor_id,
-        count,
-        twin.property_root,
-        twin.property_height,
-    )
-
-
-def _next_head(twin: Twin, version: int, place: Place) -> bytes:
-    return history_head(
+    head = next_head(
         twin.history_head,
         twin.twin_id,
         version,
         place.transaction_id,
         place.operation_index,
         place.height,
-        place.block_time_us,
+        Timestamp(place.block_time_us),
     )
-
-
-def history_head(
-    before: bytes,
-    twin_id: str,
-    version: int,
-    transaction_id: bytes,
-    operation_index: int,
-    height: int,
-    block_time_us: int,
-) -> bytes:
-    """The head of a twin's history after one more update (docs/formats, "History head")."""
-    update = encode(
-        [twin_id, version, transaction_id, operation_index, height, Timestamp(block_time_us)]
+    # Not dataclasses.replace: that takes three times as long, and this is the hot path.
+    return Twin(
+        twin.twin_id,
+        twin.model,
+        twin.owner,
+        version,
+        head,
+        twin.retired,
+        twin.successor_id,
+        count,
+        twin.property_root,
+        twin.property_height,
     )
-    return domains.domain_hash(domains.HISTORY, before + update)

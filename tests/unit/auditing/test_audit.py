@@ -16,13 +16,13 @@ from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.auditing.findings import Finding, Report
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
+    OLDEST_KEY,
     encode_height,
     header_key,
     receipts_key,
     transaction_key,
     update_key,
 )
-from twinledger.storage.chain.tree_records import OLDEST_KEY
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.log.records import entry_key
 

@@ -18,8 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.snapshots import fetching as snapshot_fetching
 from twinledger.node.snapshots.fetching import _PAUSE_FULL_S, SnapshotFetching, _Patience
 from twinledger.storage.snapshots.files import SnapshotFolder
-from twinledger.storage.snapshots.format import Pair
-from twinledger.storage.snapshots.offer import described
+from twinledger.storage.snapshots.format import Pair, described
 from twinledger.v1.peer_service_pb2 import FetchSnapshotResponse
 
 LEADER = NodeId("leader")

@@ -23,6 +23,7 @@ from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import sign
 from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.chain.records import (
     UpdatePlace,
     block_updates_key,
@@ -32,9 +33,8 @@ from twinledger.storage.chain.records import (
     receipts_key,
 )
 from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.disk.damage import REBUILD_CHAIN
 from twinledger.storage.disk.database import Database
-from twinledger.storage.log.no_bodies import NoBodies
+from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.snapshots.content import remembered
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.storage.snapshots.format import (

@@ -10,9 +10,8 @@ import pytest
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk import database as database_module
-from twinledger.storage.disk.damage import REPLACE_NODE
 from twinledger.storage.disk.database import Database
-from twinledger.storage.disk.failure import FailureExit, StorageFailure
+from twinledger.storage.disk.failure import REPLACE_NODE, FailureExit, StorageFailure
 
 CACHE = 1 << 20
 

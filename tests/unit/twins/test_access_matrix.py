@@ -15,9 +15,8 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.access import Effect, Permission, PolicyPath, Rule, SignOff, Subject
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.roles import Role
-from twinledger.twins.access import Access, Ground
+from twinledger.twins.access import Access, Ground, signed_enough
 from twinledger.twins.policy import Policy
-from twinledger.twins.sign_off import signed_enough
 
 OWNER = MemberName("owner")
 MEMBERS = ("owner", "partner", "stranger")

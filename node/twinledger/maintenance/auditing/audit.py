@@ -25,14 +25,14 @@ from twinledger.maintenance.auditing.replay import Replay
 from twinledger.maintenance.auditing.tolerance import Tolerance, tree_faults
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
+    OLDEST_KEY,
     RECEIPTS_FROM_KEY,
     decode_height,
     receipts_key,
 )
 from twinledger.storage.chain.store import KEPT_HEIGHTS
-from twinledger.storage.chain.tree_records import OLDEST_KEY
-from twinledger.storage.disk.damage import REBUILD_CHAIN, REPLACE_NODE
 from twinledger.storage.disk.database import Database, View
+from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE
 from twinledger.storage.folder.copy import copy_folder, held, work_folder
 from twinledger.storage.folder.record import FolderRecord, decode_boot, decode_folder
 from twinledger.storage.heads.records import MOVE_HEADS

@@ -12,8 +12,8 @@ from typing import Final
 
 from twinledger.maintenance.auditing.heads import name_head_record
 from twinledger.storage.chain.record_names import name_record
-from twinledger.storage.disk.damage import REPLACE_NODE
 from twinledger.storage.disk.database import Database, View
+from twinledger.storage.disk.failure import REPLACE_NODE
 from twinledger.storage.heads.records import EVIDENCE_PREFIX, NEWEST_KEY, SEEN_PREFIX
 from twinledger.storage.snapshots.set_certificates import CERTIFICATES_NAME
 

@@ -20,10 +20,10 @@ from twinledger.execution.execute import (
 )
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.execution.results import Execution, Ordered, Parent
+from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.disk.damage import REBUILD_CHAIN
 from twinledger.storage.disk.database import Database
-from twinledger.storage.log.no_bodies import NoBodies
+from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.install import install_chain
 

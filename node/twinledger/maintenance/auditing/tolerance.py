@@ -17,18 +17,19 @@ from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_tree_page import Page
 from twinledger.maintenance.auditing.findings import Finding
 from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.reader import ChainReader, NoBodies
 from twinledger.storage.chain.record_names import name_record
 from twinledger.storage.chain.records import (
+    OLDEST_KEY,
     RECEIPTS_FROM_KEY,
     decode_list,
     decode_receipts,
     header_key,
+    page_key,
+    read_page_key,
 )
-from twinledger.storage.chain.tree_records import OLDEST_KEY, page_key, read_page_key
 from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import View
-from twinledger.storage.log.no_bodies import NoBodies
 from twinledger.twins.state_keys import leaf_place
 
 _PAGE, _STALE = b"n", b"g"

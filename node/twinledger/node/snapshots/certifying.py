@@ -20,14 +20,13 @@ from twinledger.ledger.trees.history_proof import decode_way, verify_consistency
 from twinledger.ledger.trees.history_tree import root
 from twinledger.node.peers.transport import Peer
 from twinledger.proofs.verify import verify, verify_recovery
-from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.reader import ChainReader, NoBodies
 from twinledger.storage.chain.set_changes import check_certified as check_certified_head
 from twinledger.storage.chain.set_changes import set_changes
 from twinledger.storage.chain.trees import PageCache
-from twinledger.storage.disk.damage import REBUILD_CHAIN
 from twinledger.storage.disk.database import Database
+from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.heads.records import size_of
-from twinledger.storage.log.no_bodies import NoBodies
 from twinledger.storage.snapshots.format import Manifest, snapshot_invalid
 from twinledger.v1.peer_service_pb2 import (
     GetCertificatesRequest,

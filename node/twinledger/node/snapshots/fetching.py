@@ -21,8 +21,7 @@ from twinledger.node.snapshots.certifying import check_certified
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.snapshots.files import SnapshotFiles
-from twinledger.storage.snapshots.format import Manifest, snapshot_invalid
-from twinledger.storage.snapshots.offer import matches
+from twinledger.storage.snapshots.format import Manifest, matches, snapshot_invalid
 from twinledger.storage.snapshots.set_certificates import write_certificates
 from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
 from twinledger.v1.peer_service_pb2 import FetchSnapshotResponse

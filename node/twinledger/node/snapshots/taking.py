@@ -22,8 +22,7 @@ from twinledger.storage.log.records import Position
 from twinledger.storage.log.store import LogStore
 from twinledger.storage.snapshots.content import remembered, renewed_bytes, take_snapshot
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshots.format import Manifest
-from twinledger.storage.snapshots.offer import described, first_seen
+from twinledger.storage.snapshots.format import Manifest, described, first_seen
 from twinledger.storage.snapshots.set_certificates import write_certificates
 
 PRUNED_AT_ONCE: Final = 512

@@ -11,7 +11,7 @@ from twinledger.ledger.trees.state_proof import End, StateProof, verify_presence
 from twinledger.ledger.trees.state_prover import prove
 from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.storage.disk.damage import REBUILD_CHAIN, damaged
+from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 from twinledger.twins.records import Twin, twin_leaf, written_height
 from twinledger.twins.state_keys import (
     LeafPlace,

@@ -33,8 +33,8 @@ from twinledger.storage.chain.records import (
     updates_prefix,
 )
 from twinledger.storage.chain.trees import ChainTrees, PageCache
-from twinledger.storage.disk.damage import REBUILD_CHAIN, damaged
 from twinledger.storage.disk.database import View
+from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +55,18 @@ class Bodies(Protocol):
     def entry(self, index: Index) -> Entry:
         """Return the entry at an index."""
         ...
+
+
+class NoBodies:
+    """Implements chain_reader.Bodies."""
+
+    def entry(self, index: Index) -> Entry:
+        """Refuse.
+
+        Raises:
+            LedgerError: INTERNAL.
+        """
+        raise LedgerError(Code.INTERNAL, f"there is no log to ask for block {index}")
 
 
 class ChainReader:

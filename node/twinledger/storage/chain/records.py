@@ -16,7 +16,15 @@ v height u64                the same updates by their block, for snapshots: for 
                             u32, version u64, transaction u32, operation u32, transaction id 32,
                             TWIN; nothing for a block without any
 
-`chain_tree_records` has those of the trees.
+The Merkle trees:
+
+g height u64                the keys of the records that the block made stale, each after its
+                            length u32
+m level u8, number u64      history tree: the hash of a complete subtree
+n height u64, TWIN, 0x00, hex digits   a page of the state tree (without TWIN) or of a twin's tree,
+                            named by the block that wrote it and by its path
+o KEY 0x00 height u64       the value at KEY of the agreed state until the block of that height
+p                           the oldest height whose state can be proven: u64
 """
 
 import struct
@@ -26,11 +34,15 @@ from typing import Final, NamedTuple
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.execution.results import Execution
 from twinledger.ledger.receipt import encode_refusals
-from twinledger.storage.disk.damage import REBUILD_CHAIN, damaged
+from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.state_tree_page import PageKey
+from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 
 APPLIED_KEY: Final = b"a"
 RECEIPTS_FROM_KEY: Final = b"b"
+OLDEST_KEY: Final = b"p"
 STATE_PREFIX: Final = b"s"
+_REPLACED: Final = b"o"
 RELATIONSHIPS: Final = b"relationship/"
 
 _HEIGHT: Final = struct.Struct(">Q")
@@ -39,6 +51,8 @@ _LOCATION: Final = struct.Struct(">QI")
 _UPDATE: Final = struct.Struct(">QII32s")
 """Begins with the height under its twin, and with the version under its block."""
 _LENGTH: Final = struct.Struct(">I")
+_SUBTREE: Final = struct.Struct(">cBQ")
+_SUFFIX: Final = _NUMBERED.size
 
 Change = tuple[bytes, bytes | None]
 
@@ -258,3 +272,48 @@ def _unpacked(layout: struct.Struct, record: bytes) -> tuple[int, ...]:
         return layout.unpack(record)
     except struct.error as error:
         raise damaged("A record of the chain is not readable", REBUILD_CHAIN) from error
+
+
+def page_key(key: PageKey) -> bytes:
+    """Return the key of a page. Heights come first, so that new pages lie together at the end."""
+    return _NUMBERED.pack(b"n", key.height) + key.tree + b"\0" + key.prefix
+
+
+def read_page_key(key: bytes) -> PageKey | None:
+    """Return which page a key is of; None for other kinds of keys."""
+    if not key.startswith(b"n") or len(key) <= _NUMBERED.size:
+        return None
+    _, height = _NUMBERED.unpack_from(key)
+    tree, _, prefix = key[_NUMBERED.size :].partition(b"\0")
+    return PageKey(height, prefix, tree)
+
+
+def history_key(place: Place) -> bytes:
+    """Return the key of a complete subtree of the history tree."""
+    return _SUBTREE.pack(b"m", place.level, place.number)
+
+
+def stale_key(height: int) -> bytes:
+    """Return the key of the list of what a block made stale."""
+    return _NUMBERED.pack(b"g", height)
+
+
+def replaced_key(key: bytes, height: int) -> bytes:
+    """Return the key of the value that a block replaced."""
+    return _REPLACED + key + _NUMBERED.pack(b"\0", height)
+
+
+def replaced_range(prefix: bytes) -> tuple[bytes, bytes]:
+    """Return where the replaced values of all keys that begin with a prefix lie."""
+    start = _REPLACED + prefix
+    return start, after_prefix(start)
+
+
+def is_replaced(key: bytes) -> bool:
+    """Whether a key is that of a replaced value."""
+    return key.startswith(_REPLACED)
+
+
+def split_replaced(key: bytes) -> tuple[bytes, int]:
+    """Return which key of the state had the replaced value, and until the block of which height."""
+    return key[1:-_SUFFIX], int.from_bytes(key[1 - _SUFFIX :], "big")

@@ -4,6 +4,10 @@ Everything of a block goes into one write batch together with the applied height
 never is of another height than it says (etcd v3.5 kept the two apart and diverged). Nothing here is
 synced: a power cut leaves an earlier height, whole, and the blocks after it are replayed from the
 log. Bodies of blocks are not copied; they stay in the log.
+
+Old states are pruned in order of height, each by the list of stale records that its block left. A
+block prunes at most two heights, so its work is bounded by the writes of two blocks. If the
+operator lowers the number of kept heights, the chain catches up while it runs.
 """
 
 import sys
@@ -17,30 +21,37 @@ from twinledger.consensus import Index
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import header_hash
-from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.history_tree import Place, append
 from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate
 from twinledger.ledger.trees.state_tree_page import PageKey
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
+    OLDEST_KEY,
     RECEIPTS_FROM_KEY,
     Change,
     changes_of,
     decode_height,
+    decode_list,
     encode_height,
+    encode_list,
+    history_key,
+    page_key,
     receipts_key,
+    replaced_key,
+    stale_key,
 )
-from twinledger.storage.chain.tree_changes import next_oldest, pruning_changes, tree_changes
 from twinledger.storage.chain.trees import PageCache
-from twinledger.storage.disk.damage import REBUILD_CHAIN, REPLACE_NODE, damaged
-from twinledger.storage.disk.database import CheckRead, Database, Snapshot
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.database import CheckRead, Database, Snapshot, View
+from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, damaged, os_failure
 from twinledger.storage.log.store import LogStore
 
 CACHE_BYTES: Final = 32 << 20
 KEPT_HEIGHTS: Final = 256
 """Of how many heights before the newest the state can be proven, unless the operator says else."""
+MAX_PRUNED: Final = 2
+"""Heights that one block prunes."""
 MAX_SNAPSHOTS: Final = 256
 """Each keeps old values on the disk for as long as it is open."""
 
@@ -272,3 +283,50 @@ def _exists(path: Path) -> bool:
         return path.exists()
     except OSError as error:
         raise os_failure("look at the folder 'chain'", error) from error
+
+
+def tree_changes(chain: ChainReader, execution: Execution) -> Iterator[Change]:
+    """Yield what a block writes into the trees; `chain` is still of its parent."""
+    height = execution.header.height
+    for page, content in execution.tree.pages.items():
+        yield page_key(page), content.encode()
+    stale = [page_key(page) for page in execution.tree.stale]
+    for key, value in _replaced(chain, execution):
+        stale.append(key)
+        yield key, value
+    if stale:  # always, but for genesis: every other block replaces the root's page
+        yield stale_key(height), encode_list(stale)
+    for place, found in append(chain.trees, height, execution.header_bytes).items():
+        yield history_key(place), found
+
+
+def _replaced(chain: ChainReader, execution: Execution) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the values that a block changes or deletes, as they are kept for older heights."""
+    height = execution.header.height
+    for key, value in execution.writes.items():
+        before = chain.get(key)
+        if before is not None and before != value:
+            yield replaced_key(key, height), before
+
+
+def next_oldest(oldest: int, height: int, kept_heights: int, certified: int) -> int:
+    """Return the oldest height whose state can be proven after a block of this height.
+
+    What is proven is proven under a certified head, so the newest one's state stays, however far
+    certification lags behind.
+    """
+    # What a block makes stale is listed by that block itself: its own list cannot be read yet.
+    wanted = min(height - max(kept_heights, 1), certified)
+    return max(oldest, min(oldest + MAX_PRUNED, wanted))
+
+
+def pruning_changes(view: View, oldest: int, reached: int) -> Iterator[Change]:
+    """Yield what lets heights go, from the oldest up to the one that shall be it."""
+    for height in range(oldest + 1, reached + 1):
+        record = view.get(stale_key(height))
+        if record is None:
+            told = f"The list of what height {height} made stale is missing"
+            raise damaged(told, REBUILD_CHAIN)
+        for key in (*decode_list(record), stale_key(height)):
+            yield key, None
+    yield OLDEST_KEY, encode_height(reached)

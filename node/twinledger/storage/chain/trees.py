@@ -7,9 +7,12 @@ from typing import Final
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.trees.history_tree import Place
 from twinledger.ledger.trees.state_tree_page import Page, PageKey
-from twinledger.storage.chain.records import STATE_PREFIX, after_prefix, decode_height, decode_list
-from twinledger.storage.chain.tree_records import (
+from twinledger.storage.chain.records import (
     OLDEST_KEY,
+    STATE_PREFIX,
+    after_prefix,
+    decode_height,
+    decode_list,
     history_key,
     is_replaced,
     page_key,
@@ -18,8 +21,8 @@ from twinledger.storage.chain.tree_records import (
     split_replaced,
     stale_key,
 )
-from twinledger.storage.disk.damage import REBUILD_CHAIN, damaged
 from twinledger.storage.disk.database import View
+from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 
 UPPER_DIGITS: Final = 3
 """The pages of so many digits or fewer are the upper ones: 4369 of them in a large tree."""

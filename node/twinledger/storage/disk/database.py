@@ -14,9 +14,8 @@ from typing import Any, Final
 import plyvel
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk.damage import damaged
 from twinledger.storage.disk.durable_file import sync_directory
-from twinledger.storage.disk.failure import OutOfFiles, StorageFailure, os_failure
+from twinledger.storage.disk.failure import OutOfFiles, StorageFailure, damaged, os_failure
 
 Changes = Iterable[tuple[bytes, bytes | None]]
 """Keys with their new values, in order; None deletes."""

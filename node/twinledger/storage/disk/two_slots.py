@@ -13,9 +13,8 @@ import struct
 from pathlib import Path
 from typing import Final, Self
 
-from twinledger.storage.disk.damage import damaged
 from twinledger.storage.disk.durable_file import write_durably
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import damaged, os_failure
 
 _GENERATION: Final = struct.Struct(">Q")
 _DIGEST_BYTES: Final = 32

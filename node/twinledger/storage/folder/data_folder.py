@@ -32,9 +32,8 @@ from twinledger.consensus import Index, NodeId
 from twinledger.consortium.files.genesis import Genesis, chain_id
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.chain.store import KEPT_HEIGHTS, ChainStore
-from twinledger.storage.disk.damage import damaged
 from twinledger.storage.disk.durable_file import sync_directory, write_durably
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import damaged, os_failure
 from twinledger.storage.disk.room import (
     MIN_FREE_BYTES,
     RESERVE_BYTES,
@@ -60,7 +59,7 @@ from twinledger.storage.heads.book import HeadBook
 from twinledger.storage.heads.mark import HeadMark, NextSigner
 from twinledger.storage.log.store import LogStore
 from twinledger.storage.snapshots.files import SnapshotFolder
-from twinledger.storage.snapshots.offer import described, first_seen
+from twinledger.storage.snapshots.format import described, first_seen
 from twinledger.storage.snapshots.set_certificates import complete_book, read_certificates
 from twinledger.storage.snapshots.switch import finish_switch, prepare_switch, swap_chain
 

@@ -22,7 +22,7 @@ from typing import Final
 
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk.damage import damaged
+from twinledger.storage.disk.failure import damaged
 
 FORMAT: Final = 1
 _FIRST_LINE: Final = "twinledger data folder"

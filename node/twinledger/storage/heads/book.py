@@ -13,9 +13,8 @@ from typing import Final, Self
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.storage.chain.records import after_prefix
-from twinledger.storage.disk.damage import damaged
 from twinledger.storage.disk.database import Database
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import damaged, os_failure
 from twinledger.storage.heads.records import (
     CHANGE_PREFIX,
     EVIDENCE_PREFIX,

@@ -23,8 +23,8 @@ from typing import Final, Self
 
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.storage.disk.damage import damaged
 from twinledger.storage.disk.durable_file import sync_directory, write_durably
+from twinledger.storage.disk.failure import damaged
 from twinledger.storage.disk.two_slots import TwoSlots
 
 _FIELDS: Final = struct.Struct(">32sQ32sQ128p")

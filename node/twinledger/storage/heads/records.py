@@ -16,7 +16,7 @@ from typing import Final
 from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
 from twinledger.ledger.heads.cosignature import Cosignature
 from twinledger.ledger.heads.evidence import SignedHead, decode_evidence
-from twinledger.storage.disk.damage import damaged
+from twinledger.storage.disk.failure import damaged
 
 NEWEST_KEY: Final = b"c"
 EVIDENCE_PREFIX: Final = b"e"

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from twinledger.consensus import Entry, EntryKind, Index, entry_hash
-from twinledger.storage.disk.damage import damaged
 from twinledger.storage.disk.database import View
+from twinledger.storage.disk.failure import damaged
 from twinledger.storage.log.marker import Mark
 from twinledger.storage.log.records import (
     LogState,

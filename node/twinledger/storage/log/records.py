@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.consensus import Entry, EntryKind, HardState, Index, NodeId, Persist, Term
-from twinledger.storage.disk.damage import damaged
+from twinledger.storage.disk.failure import damaged
 
 ANCHOR_KEY: Final = b"a"
 STATE_KEY: Final = b"s"

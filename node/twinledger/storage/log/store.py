@@ -21,8 +21,8 @@ from twinledger.consensus import (
     Term,
 )
 from twinledger.ledger.errors import Code, LedgerError, invariant
-from twinledger.storage.disk.damage import REPLACE_NODE, damaged
 from twinledger.storage.disk.database import Database, View
+from twinledger.storage.disk.failure import REPLACE_NODE, damaged
 from twinledger.storage.log.check import BEYOND_EVERY_INDEX, check_mark, checked_entries
 from twinledger.storage.log.marker import Mark, Marker
 from twinledger.storage.log.records import (

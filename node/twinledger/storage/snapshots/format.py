@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from twinledger.consensus import BadConfiguration, Configuration, Index, Snapshot, Term
 from twinledger.ledger import domains
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -13,6 +14,8 @@ FORMAT: Final = 1
 CHUNK_BYTES: Final = 1 << 20
 """What a chunk holds at most; one record that is larger has a chunk of its own."""
 MAX_CHUNKS: Final = 1 << 20
+TRAILING: Final = 1024
+"""Blocks before a snapshot that consensus still sends one by one, to who is a little behind."""
 
 Pair = tuple[bytes, bytes]
 
@@ -182,3 +185,34 @@ def read_chunks(chunks: Iterable[bytes]) -> Iterator[Pair]:
 def snapshot_invalid(what: str) -> LedgerError:
     """The error of a snapshot that is refused."""
     return LedgerError(Code.SNAPSHOT_INVALID, what)
+
+
+def described(manifest: Manifest) -> Snapshot:
+    """Return what consensus is told of a snapshot; its data is the snapshot's id.
+
+    Raises:
+        BadConfiguration: the configuration is none.
+    """
+    return Snapshot(
+        Index(manifest.height),
+        Term(manifest.term),
+        manifest.entry_hash,
+        Configuration.decode(manifest.configuration),
+        manifest.id,
+    )
+
+
+def matches(snapshot: Snapshot, manifest: Manifest) -> bool:
+    """Whether a manifest is the one that was offered, and says the same of its place."""
+    try:
+        return described(manifest) == snapshot
+    except BadConfiguration:
+        return False
+
+
+def first_seen(manifest: Manifest, applied: int) -> Index:
+    """Return the first index that consensus is to see of a log with this snapshot.
+
+    Never beyond what the chain has yet to execute.
+    """
+    return Index(max(0, min(manifest.height - TRAILING, applied)) + 1)

@@ -14,6 +14,7 @@ from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY, consortium_hash
 from twinledger.execution.overlay import Overlay
 from twinledger.ledger import domains
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import TwinId
@@ -25,6 +26,7 @@ from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
+    OLDEST_KEY,
     RECEIPTS_FROM_KEY,
     Change,
     Location,
@@ -39,7 +41,9 @@ from twinledger.storage.chain.records import (
     encode_height,
     encode_location,
     header_key,
+    history_key,
     incoming_key,
+    page_key,
     receipts_key,
     tally_changes,
     transaction_key,
@@ -48,10 +52,9 @@ from twinledger.storage.chain.records import (
     updates_prefix,
 )
 from twinledger.storage.chain.store import CACHE_BYTES
-from twinledger.storage.chain.tree_records import OLDEST_KEY, history_key, page_key
 from twinledger.storage.chain.trees import PageCache
-from twinledger.storage.disk.damage import REBUILD_CHAIN
 from twinledger.storage.disk.database import Database, View
+from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.snapshots.content import (
     CONSORTIUMS,
     HEADERS,
@@ -62,7 +65,7 @@ from twinledger.storage.snapshots.content import (
 )
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.format import Manifest, Pair, snapshot_invalid
-from twinledger.twins.change import history_head
+from twinledger.twins.history import next_head
 from twinledger.twins.records import Twin, twin_leaf
 from twinledger.twins.state_keys import (
     TWINS,
@@ -301,14 +304,14 @@ class _Installation:
             raise snapshot_invalid("it has updates of twins that there are not")
 
     def _next_head(self, twin_id: TwinId, head: bytes, place: UpdatePlace) -> bytes:
-        return history_head(
+        return next_head(
             head,
             twin_id,
             place.version,
             place.transaction_id,
             place.operation_index,
             place.height,
-            self._chain.header(place.height).time_us,
+            Timestamp(self._chain.header(place.height).time_us),
         )
 
     def _incoming(self) -> Iterator[Change]:

@@ -17,9 +17,9 @@ from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import verify_absence, verify_presence
 from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, PageKey
 from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.records import STATE_PREFIX
-from twinledger.storage.chain.tree_records import (
+from twinledger.storage.chain.records import (
     OLDEST_KEY,
+    STATE_PREFIX,
     history_key,
     page_key,
     replaced_key,

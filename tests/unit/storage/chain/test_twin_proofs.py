@@ -20,9 +20,8 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_proof import verify_absence, verify_presence
 from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, Page, PageKey
 from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.records import STATE_PREFIX
+from twinledger.storage.chain.records import STATE_PREFIX, page_key, replaced_key
 from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.chain.tree_records import page_key, replaced_key
 from twinledger.storage.log.store import LogStore
 from twinledger.twins.records import Twin
 from twinledger.twins.tree import TwinLeaf
