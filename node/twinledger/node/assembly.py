@@ -41,8 +41,8 @@ from twinledger.node.peers.node_records import usable_certificates
 from twinledger.node.peers.transport import Peer, Transport
 from twinledger.node.peers.vote_signatures import NodeSignatures
 from twinledger.node.services.watchers import Watchers
-from twinledger.node.snapshots.fetching import SnapshotFetching
-from twinledger.node.snapshots.taking import SnapshotTaking
+from twinledger.node.snapshots.fetching import SnapshotFetcher
+from twinledger.node.snapshots.taking import SnapshotTaker
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +92,8 @@ class Parts:
     proposer: Proposer
     submission: Submission
     applier: Applier
-    snapshot_taking: SnapshotTaking
-    snapshot_fetching: SnapshotFetching
+    snapshot_taking: SnapshotTaker
+    snapshot_fetching: SnapshotFetcher
     heads: Heads
 
 
@@ -125,7 +125,7 @@ def assemble(foundation: Foundation, knows: Collection[int] = KNOWN_VERSIONS) ->
     chain.check_read = check_read
     chain.certified_height = lambda: max(feed.certified_height, 0)
     proposer.judge, replica.read_answered = submission.judge, reads.answered
-    fetching = SnapshotFetching(replica, foundation.folder, threads.snapshots, threads.disk)
+    fetching = SnapshotFetcher(replica, foundation.folder, threads.snapshots, threads.disk)
     replica.snapshot_offered = fetching.offered
     within_s = settings.consensus.order_within_s
     leader_watch = LeaderWatch(
@@ -172,10 +172,10 @@ def assemble(foundation: Foundation, knows: Collection[int] = KNOWN_VERSIONS) ->
     )
 
 
-def _snapshot_taking(foundation: Foundation, threads: Threads, feed: Feed[Any]) -> SnapshotTaking:
+def _snapshot_taking(foundation: Foundation, threads: Threads, feed: Feed[Any]) -> SnapshotTaker:
     chain, folder = foundation.stores.chain, foundation.folder
     settings, newest = foundation.configuration.storage, folder.snapshots.newest()
-    return SnapshotTaking(
+    return SnapshotTaker(
         chain=chain,
         log=foundation.stores.log,
         book=foundation.stores.heads,

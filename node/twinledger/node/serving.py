@@ -37,7 +37,7 @@ from twinledger.node.services.proof_answers import ProofAnswers
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.twin_service import TwinService
 from twinledger.node.services.updates import Updates
-from twinledger.node.snapshots.backup import BackingUp
+from twinledger.node.snapshots.backup import BackupSender
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.v1 import (
     consortium_service_pb2,
@@ -314,9 +314,9 @@ def _client_services(
     }
 
 
-def _backing_up(foundation: Foundation) -> BackingUp:
+def _backing_up(foundation: Foundation) -> BackupSender:
     folder = foundation.folder
-    return BackingUp(foundation.stores, folder.snapshots, folder.genesis)
+    return BackupSender(foundation.stores, folder.snapshots, folder.genesis)
 
 
 def _peer_service(foundation: Foundation, parts: Parts) -> PeerService:

@@ -16,18 +16,18 @@ from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.backup import restore_backup, write_backup
 from twinledger.maintenance.backup_folder import BackupFolder
 from twinledger.maintenance.live_backup import Taking
-from twinledger.node.snapshots.backup import MAX_BACKUPS, BackingUp
+from twinledger.node.snapshots.backup import MAX_BACKUPS, BackupSender
 from twinledger.storage.snapshots.format import CHUNK_BYTES
 from twinledger.storage.snapshots.set_certificates import read_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 
-def backing_up(chain: Chain) -> BackingUp:
+def backing_up(chain: Chain) -> BackupSender:
     folder = chain.folder
-    return BackingUp(chain.stores, folder.snapshots, folder.genesis)
+    return BackupSender(chain.stores, folder.snapshots, folder.genesis)
 
 
-def sent(source: BackingUp, request: BackupRequest) -> list[BackupResponse]:
+def sent(source: BackupSender, request: BackupRequest) -> list[BackupResponse]:
     async def run() -> list[BackupResponse]:
         return [part async for part in source.parts(request)]
 

@@ -16,7 +16,7 @@ from tests.unit.snapshots.test_install import MANIFEST, written
 from twinledger.consensus import Configuration, NodeId, SnapshotToInstall
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.snapshots import fetching as snapshot_fetching
-from twinledger.node.snapshots.fetching import _PAUSE_FULL_S, SnapshotFetching, _Patience
+from twinledger.node.snapshots.fetching import _PAUSE_FULL_S, SnapshotFetcher, _PartReader
 from twinledger.storage.snapshots.files import SnapshotFolder
 from twinledger.storage.snapshots.format import Pair, described
 from twinledger.v1.peer_service_pb2 import FetchSnapshotResponse
@@ -52,7 +52,7 @@ class Leader:
             yield FetchSnapshotResponse(chunk=files.chunk(number))
 
 
-def fetching(leader: Leader, path: Path, offer: SnapshotToInstall) -> SnapshotFetching:
+def fetching(leader: Leader, path: Path, offer: SnapshotToInstall) -> SnapshotFetcher:
     nothing = cast("Any", None)
     replica = SimpleNamespace(
         core=SimpleNamespace(pending_snapshot=offer.snapshot, leader=LEADER),
@@ -60,7 +60,7 @@ def fetching(leader: Leader, path: Path, offer: SnapshotToInstall) -> SnapshotFe
     )
     disk = SimpleNamespace(free_bytes=1 << 40)
     folder = SimpleNamespace(snapshots=SnapshotFolder(path), disk=disk)
-    found = SnapshotFetching(cast("Any", replica), cast("Any", folder), nothing, nothing)
+    found = SnapshotFetcher(cast("Any", replica), cast("Any", folder), nothing, nothing)
     found.offered(offer)
     return found
 
@@ -164,7 +164,7 @@ async def test_a_leader_wins_time_by_what_it_sends_and_is_given_up_when_it_has_n
         yield FetchSnapshotResponse(chunk=bytes(1 << 20))
         await asyncio.Event().wait()
 
-    patience, sent = _Patience(LEADER, lambda: LEADER, left_s=15), parts()
+    patience, sent = _PartReader(LEADER, lambda: LEADER, left_s=15), parts()
     await patience.next(sent)
     assert patience.left_s < 15.01
     patience.left_s = 15
@@ -193,7 +193,7 @@ async def test_nobody_waits_for_a_silent_leader_once_another_one_leads(
 
     sent = parts()
     with refused(Code.CONNECTION_LOST, "too slow"):
-        await _Patience(LEADER, lambda: next(leaders), left_s=1 << 20).next(sent)
+        await _PartReader(LEADER, lambda: next(leaders), left_s=1 << 20).next(sent)
     await sent.aclose()
     assert closed.is_set()
 

@@ -14,7 +14,7 @@ from tests.unit.client.looped import looped
 from tests.unit.snapshots.test_install import flip, remade
 from twinledger.consensus import HardState, Index, Persist, Term
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.snapshots.fetching import SnapshotFetching
+from twinledger.node.snapshots.fetching import SnapshotFetcher
 from twinledger.storage.chain.records import receipts_key
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.log.records import Position
@@ -163,7 +163,7 @@ async def test_one_whose_chain_would_fill_the_disk_is_given_up(
     )
     with ThreadPoolExecutor(1) as thread:
         anything = cast("Any", None)
-        fetching = SnapshotFetching(anything, cast("Any", folder), thread, thread)
+        fetching = SnapshotFetcher(anything, cast("Any", folder), thread, thread)
         with pytest.raises(LedgerError) as raised:
             await fetching._install(anything, taken)
     assert raised.value.code is Code.DISK_LOW

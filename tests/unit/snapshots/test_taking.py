@@ -25,7 +25,7 @@ from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.peer_service import PeerService
 from twinledger.node.services.updates import Updates
-from twinledger.node.snapshots.taking import SnapshotTaking
+from twinledger.node.snapshots.taking import SnapshotTaker
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.snapshots.content import remembered
 from twinledger.storage.snapshots.files import SnapshotFolder
@@ -78,9 +78,9 @@ def grown(made: Callable[[int], Path], tmp_path: Path) -> Iterator[Grown]:
 
 def taking(
     chain: Chain, *, every: int = 100, keep_blocks: int = 0, certified: int = 1 << 60
-) -> SnapshotTaking:
+) -> SnapshotTaker:
     newest = chain.folder.snapshots.newest()
-    return SnapshotTaking(
+    return SnapshotTaker(
         chain=chain.stores.chain,
         log=chain.stores.log,
         book=chain.stores.heads,
@@ -96,7 +96,7 @@ def taking(
     )
 
 
-def looked(taking: SnapshotTaking, times: int = 1) -> None:
+def looked(taking: SnapshotTaker, times: int = 1) -> None:
     async def look() -> None:
         for _ in range(times):
             await taking.look()

@@ -1,7 +1,7 @@
-"""Notices a leader that dates its blocks back.
+"""Detects a leader that backdates its blocks.
 
-Expiry and validity rest on block time: a leader that holds it back keeps alive what has expired,
-and keeps out whoever may sign from now on. No follower can prove it, but each knows the time.
+Expiry and validity depend on block time. A leader that holds it back keeps expired things valid and
+delays identities that should become valid. No follower can prove this, but each has a clock.
 """
 
 from dataclasses import dataclass
@@ -11,33 +11,33 @@ from twinledger.node.monitoring.order_alarm import Leadership
 
 @dataclass(slots=True)
 class ClockAlarm:
-    """The alarm of one node; times are microseconds since 1970, handed in.
+    """One node's alarm about block time. The caller passes times, in microseconds since 1970.
 
     Attributes:
-        within_us: How long new blocks may lag too far behind the time.
+        within_us: How long new blocks may keep lagging before the alarm is raised.
     """
 
     within_us: int
     _leadership: Leadership | None = None
     _sentence: str = ""
     _first_late: tuple[int, int] | None = None
-    """When the first of the late blocks came, and its time; None when the newest was not late."""
+    """Arrival time and block time of the first late block; None if the newest was on time."""
 
     def against(self, leadership: Leadership | None) -> str:
-        """Return the alarm for logs and status; empty when none stands against this leadership."""
+        """Returns the alarm's text for logs and status; empty if this leadership has none."""
         return self._sentence if leadership == self._leadership else ""
 
     def look(
         self, now_us: int, leadership: Leadership, block_time_us: int, max_lag_us: int
     ) -> bool:
-        """Judge a leadership by the time of a block that came now; return whether an alarm is new.
+        """Checks the time of a block that just arrived; returns whether that raises a new alarm.
 
-        Late blocks of one leader count together, in however many terms it made them.
-        A node that catches up receives old blocks too, but their times go by faster than its clock.
+        Late blocks of one leader count together, across its terms. A node that is catching up also
+        receives old blocks, but their times advance faster than its clock.
         """
         if leadership != self._leadership:
-            _, before = self._leadership or (0, "")
-            if leadership[1] != before:
+            _, previous = self._leadership or (0, "")
+            if leadership[1] != previous:
                 self._first_late = None
             self._leadership, self._sentence = leadership, ""
         if now_us - block_time_us <= max_lag_us:

@@ -1,7 +1,7 @@
-"""Names the machines whose clocks are wrong.
+"""Reports machines whose clocks are wrong.
 
-Most of what needs the time goes by the nodes' common one (`clock`). A wrong clock is to be set all
-the same: it has no part in that time, and one more may leave no majority.
+Nodes mostly use their common time (``node.clock``). A wrong clock should still be corrected: it
+does not contribute to the common time, and one more wrong clock may leave no majority.
 """
 
 import logging
@@ -12,14 +12,14 @@ from twinledger.consensus import NodeId
 from twinledger.node.clock import WRONG_US, Clock
 
 _LASTS_US: Final = 5_000_000
-"""When all clocks are set at once, each node learns of one after the other."""
+"""Delay before logging: when all clocks are set at once, a node learns of them one by one."""
 _AGAIN_US: Final = 3_600_000_000
 
 logger = logging.getLogger(__name__)
 
 
 def clock_warnings(clock: Clock) -> dict[NodeId | None, str]:
-    """Return a sentence for each clock that is wrong, by node; None stands for this machine."""
+    """Returns a warning for each wrong clock, by node; None stands for this machine."""
     machines = [(None, clock.machine_ahead_us()), *clock.ahead_us().items()]
     return {
         node: _sentence(node, ahead_us, clock)
@@ -29,7 +29,7 @@ def clock_warnings(clock: Clock) -> dict[NodeId | None, str]:
 
 
 def block_time_warnings(clock: Clock, block_time_us: int, lead_us: int) -> list[str]:
-    """Return a sentence if the newest block is dated further ahead than any block may be."""
+    """Returns a warning if the newest block is dated further ahead than any block may be."""
     ahead_us = block_time_us - clock.now_us()
     if ahead_us <= lead_us + WRONG_US:
         return []
@@ -51,18 +51,18 @@ def _sentence(node: NodeId | None, ahead_us: int, clock: Clock) -> str:
 
 @dataclass(slots=True)
 class ClockWatch:
-    """Logs each clock that stays wrong, and again every hour: no liar fills the log.
+    """Logs each clock that stays wrong, at most once an hour, so a liar cannot fill the log.
 
-    Times are of this machine's timer.
+    Times come from this machine's monotonic timer.
     """
 
     clock: Clock
     _since_us: dict[NodeId | None, int] = field(default_factory=dict)
-    """Since when the clocks that are wrong now have been wrong."""
+    """For each clock that is wrong now, the time when it went wrong."""
     _logged_us: dict[NodeId | None, int] = field(default_factory=dict)
 
     def look(self) -> None:
-        """Log what is new."""
+        """Logs the warnings that are due."""
         now_us, warnings = self.clock.timer_us(), clock_warnings(self.clock)
         self._since_us = {node: self._since_us.get(node, now_us) for node in warnings}
         for node, since_us in self._since_us.items():

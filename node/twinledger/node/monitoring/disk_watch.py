@@ -1,7 +1,7 @@
-"""Watches the free space where the data lies, and gives up leadership before it runs out.
+"""Watches the free space of the data folder, and gives up leadership before it runs out.
 
-A node that is low on disk still follows, votes and serves reads: only what would fill the disk
-faster is refused (DISK_LOW), and it resumes by itself when there is room.
+A node that is low on disk still follows, votes and serves reads. It refuses only new writes
+(DISK_LOW), and resumes by itself when there is room.
 """
 
 import logging
@@ -18,7 +18,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class DiskWatch:
-    """Looks at the disk whenever it is told to."""
+    """The state of the disk, as of the last call of `look`."""
 
     room: DiskRoom
     replica: Replica
@@ -26,7 +26,7 @@ class DiskWatch:
     free: int = 0
 
     def look(self) -> None:
-        """Measure, say so when it changed, and hand over leadership while it is low."""
+        """Measures free space, logs a change, and hands over leadership while space is low."""
         self.free = self.room.free_bytes
         low = self.room.low
         if low != self.low:
@@ -39,7 +39,7 @@ class DiskWatch:
             self.replica.transfer_leadership()
 
     def refusal(self) -> LedgerError | None:
-        """Return why nothing is taken now; None when there is room."""
+        """Returns the error that refuses writes now, or None if there is room."""
         if not self.low:
             return None
         detail = f"{self.free >> 20} MiB are free"

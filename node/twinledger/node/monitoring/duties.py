@@ -1,7 +1,7 @@
-"""What an operator asks of a node before it is stopped: to hand leadership over, and to drain.
+"""Prepares a node for being stopped: leadership transfer and draining.
 
-A node that drains takes no writes (DRAINING, so that clients move on), keeps handing leadership
-over should it come to lead, and ends what it has begun. It votes, orders and serves reads as ever.
+A draining node refuses writes (DRAINING, so that clients move on), hands over leadership whenever
+it gets it, and finishes the work it has begun. It votes, orders and serves reads as usual.
 """
 
 import asyncio
@@ -17,14 +17,14 @@ from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 
 _RETRY_AFTER_US: Final = 50_000
-"""Other nodes take it at once; the delay only keeps a client from asking this one in a circle."""
+"""Other nodes accept the write at once; the delay only keeps a client from spinning on this one."""
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
 class Duties:
-    """Leads the node out of service and back."""
+    """Takes the node out of service and back."""
 
     node_id: NodeId
     replica: Replica
@@ -33,14 +33,14 @@ class Duties:
     draining: bool = False
 
     async def transfer(self, to: NodeId | None) -> tuple[NodeId, Term]:
-        """Hand leadership over, to the furthest voter unless one is named; tell who leads then.
+        """Hands leadership to `to`, or to the most up-to-date voter; returns leader and term.
 
         Raises:
             LedgerError: NOT_LEADING, TRANSFER_FAILED.
         """
         core = self.replica.core
         if not self.replica.leads:
-            raise LedgerError(Code.NOT_LEADING, _who_leads(core.leader))
+            raise LedgerError(Code.NOT_LEADING, _describe_leader(core.leader))
         target = to or self.replica.furthest_voter()
         if target is None:
             raise LedgerError(Code.TRANSFER_FAILED, "no other voter is connected")
@@ -51,7 +51,7 @@ class Duties:
         return await self._successor(target)
 
     async def _successor(self, target: NodeId) -> tuple[NodeId, Term]:
-        """Wait until another leads, or the attempt is over."""
+        """Waits until another node leads or the transfer has failed."""
         core = self.replica.core
         for _ in range(self.replica.max_hand_over_ticks):
             if core.leader not in (None, self.node_id):
@@ -62,20 +62,20 @@ class Duties:
         raise LedgerError(Code.TRANSFER_FAILED, f"{target} did not take over in time")
 
     def drain(self) -> None:
-        """Take no more writes."""
+        """Stops accepting writes."""
         if not self.draining:
             logger.info("the node drains")
         self.draining = True
         self.look()
 
     def undo(self) -> None:
-        """Take writes again."""
+        """Accepts writes again."""
         if self.draining:
             logger.info("the node takes writes again")
         self.draining = False
 
     def look(self) -> None:
-        """Hand leadership over while draining, or to go on ordering. Called again and again."""
+        """Hands over leadership while draining, or if others reject its clock. Called regularly."""
         if self.draining and self.replica.leads:
             self.replica.transfer_leadership()
         elif (successor := self.replica.successor_in_time()) and not self.replica.core.transferee:
@@ -84,26 +84,26 @@ class Duties:
             self.replica.transfer_to(successor)
 
     def refusal(self) -> LedgerError | None:
-        """Return why no write is taken now; None when writes are."""
+        """Returns the error that refuses writes now, or None if they are accepted."""
         if not self.draining:
             return None
         return LedgerError(Code.DRAINING, retry_after_us=_RETRY_AFTER_US)
 
     def waits_for(self) -> list[str]:
-        """Say, a sentence each, why the draining node must not be stopped yet."""
+        """Returns the reasons why the draining node must not be stopped yet, a sentence each."""
         if not self.draining:
             return []
-        said = []
+        reasons = []
         if self.replica.leads:
-            said.append("It still leads: no other voter has taken over.")
+            reasons.append("It still leads: no other voter has taken over.")
         if len(self.pool):
-            said.append(f"Transactions that wait here to be ordered: {len(self.pool)}.")
+            reasons.append(f"Transactions that wait here to be ordered: {len(self.pool)}.")
         if self.feed.awaited:
-            said.append(f"Answers that are awaited here: {self.feed.awaited}.")
-        return said + self._lost_quorum()
+            reasons.append(f"Answers that are awaited here: {self.feed.awaited}.")
+        return reasons + self._lost_quorum()
 
     def _lost_quorum(self) -> list[str]:
-        """Say so when the others alone could not order."""
+        """Returns a warning if the other nodes have no quorum without this one."""
         if not self.replica.core.configuration.is_voter(self.node_id):
             return []
         lacking = lacking_majority(self.replica)
@@ -111,7 +111,7 @@ class Duties:
 
 
 def lacking_majority(replica: Replica, *own: NodeId) -> str:
-    """Say how few voters answer, `own` counted; return nothing when they can order."""
+    """Describes the missing majority, counting `own` as connected; empty if there is one."""
     configuration, peers = replica.core.configuration, replica.transport.peers.values()
     answering = {*own, *(peer.node_id for peer in peers if peer.connected)}
     for voters in filter(None, (configuration.voters, configuration.outgoing)):
@@ -121,5 +121,5 @@ def lacking_majority(replica: Replica, *own: NodeId) -> str:
     return ""
 
 
-def _who_leads(leader: NodeId | None) -> str:
+def _describe_leader(leader: NodeId | None) -> str:
     return f"{leader} leads" if leader else "nobody is known to lead"

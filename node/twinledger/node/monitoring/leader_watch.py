@@ -1,9 +1,9 @@
-"""Watches the leader, and joins with others to replace one that does not do its duty.
+"""Watches the leader, and joins other nodes in replacing one that misbehaves.
 
-A node calls against its leader while one of its alarms stands, or when its operator says so, and
-hands what was not ordered to the other nodes, which then see for themselves. Whoever calls and
-counts a majority of callers leaves that leader for a while (`defiance`); a leader that counts one
-hands over. docs/consensus.md, "A leader that censors", says why nobody can abuse this alone.
+A node calls for another leader while one of its alarms is raised, or on its operator's request. It
+sends the delayed transaction to the other nodes, so that they can observe the delay themselves. A
+caller that counts a majority of callers refuses that leader for a while; a leader that counts one
+hands over. docs/consensus.md, "A leader that censors", explains why one node cannot abuse this.
 """
 
 import asyncio
@@ -28,14 +28,14 @@ from twinledger.v1.peer_service_pb2 import LeadershipCall
 
 _LOOK_S: Final = 0.2
 _OPERATORS_CALL_S: Final = 60.0
-"""How long an operator's call stands."""
+"""How long an operator's call lasts."""
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
 class LeaderWatch:
-    """One node's watch."""
+    """One node's view of its leader's conduct."""
 
     node_id: NodeId
     replica: Replica
@@ -46,29 +46,31 @@ class LeaderWatch:
     now_s: Callable[[], float] = time.monotonic
     calls: LeaderCalls = field(default_factory=LeaderCalls)
     terms: RepeatAlarm = field(default_factory=lambda: RepeatAlarm(within_s=300, times=5))
-    """Who began them."""
+    """Counts the terms that each node began."""
     claims: RepeatAlarm = field(default_factory=lambda: RepeatAlarm(within_s=60, times=60))
-    """Who claimed what no quorum had signed. One that this node is too far behind to know does so
-    for a second."""
+    """Counts each node's claims that no quorum had signed.
+
+    An honest node's claims look like that for a second when this node is far behind.
+    """
     _term: int = 0
-    """The newest of which it is counted who began it."""
+    """The newest term that was counted in `terms`."""
     _claims_counted: dict[NodeId, int] = field(default_factory=dict)
     _withheld_from: Leadership | None = None
-    """Of whose blocks it was logged last that they are withheld."""
-    _operators: tuple[Leadership, float] | None = None
-    """What the operator calls against, and until when."""
+    """The leadership whose withheld blocks were logged last."""
+    _operator_call: tuple[Leadership, float] | None = None
+    """The leadership that the operator calls against, and when the call ends."""
     _called_s: float = float("-inf")
 
     async def run(self) -> None:
-        """Look again and again."""
+        """Calls `look` regularly until it is cancelled."""
         while True:
             if (alarm := self.look()) is not None:
-                await self._show_others(alarm)
+                await self._share_transaction(alarm)
             await asyncio.sleep(_LOOK_S)
 
     def look(self) -> Alarm | None:
-        """Judge the leader and repeat a standing call; return an alarm that is new."""
-        now_s, core, before = self.now_s(), self.replica.core, self.alarm.shared
+        """Checks the leader and repeats this node's call; returns a newly raised alarm."""
+        now_s, core, previous = self.now_s(), self.replica.core, self.alarm.shared
         new = self.alarm.look(
             now_s,
             self._leader_elsewhere(),
@@ -83,18 +85,18 @@ class LeaderWatch:
             logger.warning("blocks are withheld", extra={"reason": withheld})
         if new and self.alarm.standing is not None and not withheld:
             logger.warning("an alarm", extra={"reason": self.alarm.standing.sentence})
-        if self.alarm.shared and not before:
+        if self.alarm.shared and not previous:
             logger.warning("nothing is ordered", extra={"reason": self.alarm.shared})
         self._note_claims(now_s)
-        if (new or now_s - self._called_s >= REPEAT_S) and self._calls_itself(now_s):
+        if (new or now_s - self._called_s >= REPEAT_S) and self._is_calling(now_s):
             self._called_s = now_s
             self._send_call()
-        self._call_along(now_s)
+        self._echo_calls(now_s)
         self._act()
         return self.alarm.standing if new else None
 
     def _note_claims(self, now_s: float) -> None:
-        """Count who began this term, and who claims what is not proven."""
+        """Counts the node that began this term, and nodes that make unproven claims."""
         core = self.replica.core
         if core.term > self._term and core.candidate is not None:
             self._term = core.term
@@ -107,9 +109,9 @@ class LeaderWatch:
                 logger.warning("a node claims what no quorum signed", extra={"peer": node})
 
     def executed(self, execution: Execution) -> None:
-        """Judge the leader by the time that a block of its term got, and by when it came.
+        """Compares the time of an executed block of the leader's term with its arrival time.
 
-        Only what was executed counts: a leader may send, and replace, blocks of any time.
+        Only executed blocks count: a leader may send, and later replace, blocks with any time.
         """
         header, leadership = execution.header, self._leader_elsewhere()
         came_us = self.replica.arrivals.take(header.height)
@@ -121,17 +123,18 @@ class LeaderWatch:
                 logger.warning("an alarm", extra={"reason": self.clock.against(leadership)})
 
     def call(self) -> None:
-        """Call against the leader there is now, for a while, because the operator says so."""
+        """Calls against the current leader for a while, on the operator's request."""
         leadership = self._leader_elsewhere()
         if leadership is not None:
             logger.info("the operator calls for another leader", extra={"leader": leadership[1]})
-            self._operators = leadership, self.now_s() + _OPERATORS_CALL_S
+            self._operator_call = leadership, self.now_s() + _OPERATORS_CALL_S
             self.look()
 
     def received(self, caller: NodeId, call: LeadershipCall) -> None:
-        """Take another node's call against the leader there is now, or any while there is none.
+        """Records another node's call against the current leader, or any call if there is none.
 
-        Others come again. Kept, they would hide that this one was logged already.
+        Other calls are dropped; their senders repeat them. Storing one would overwrite the call
+        that was already logged.
         """
         against, now_s = (call.term, call.leader_id), self.now_s()
         leadership = self.replica.leadership
@@ -145,16 +148,16 @@ class LeaderWatch:
         self._act()
 
     def callers(self) -> frozenset[NodeId]:
-        """Return who calls against the leader there is now."""
+        """Returns the nodes that call against the current leader."""
         now_s = self.now_s()
         others = self.calls.against(self.replica.leadership, now_s)
-        return others | {self.node_id} if self._calls_itself(now_s) else others
+        return others | {self.node_id} if self._is_calling(now_s) else others
 
     def warnings(self) -> list[str]:
-        """Return what an operator should know, a sentence each."""
+        """Returns warnings for the operator, a sentence each."""
         callers, leadership = sorted(self.callers()), self.replica.leadership
         if withheld := self._withheld():
-            warnings = [withheld]  # and why else nothing is ordered here
+            warnings = [withheld]  # it explains why nothing is ordered here
         else:
             warnings = [self.alarm.standing.sentence] if self.alarm.standing else []
         warnings += filter(None, [self.alarm.shared, self.clock.against(leadership)])
@@ -183,7 +186,7 @@ class LeaderWatch:
         return warnings
 
     def _withheld(self) -> str:
-        """Say that the leader's blocks are withheld; empty when they are not."""
+        """Returns a warning if the leader's blocks are withheld; otherwise an empty string."""
         withheld = self.replica.withheld
         if withheld is None or withheld.leadership != self.replica.leadership:
             return ""
@@ -191,11 +194,11 @@ class LeaderWatch:
         by = f"{withheld.ahead_us / 1e6:.0f} s ahead of {self.replica.clock.source()}"
         return f"{leader} leads and dates its blocks {by}: this node takes none before its time."
 
-    def _call_along(self, now_s: float) -> None:
-        """Answer who calls with the same call while nobody leads this node.
+    def _echo_calls(self, now_s: float) -> None:
+        """Echoes each call to its sender while this node has no leader.
 
-        A leader that sends heartbeats to a few only could else keep them, and all from electing
-        another: those few are no majority, and the others have no leader to call against.
+        Otherwise a leader that sends heartbeats to only a few nodes could block every election:
+        those few are no majority, and the others have no leader to call against.
         """
         if self.replica.leadership is not None or not self.replica.defiance.leaderless:
             return
@@ -205,7 +208,7 @@ class LeaderWatch:
                 peers[caller].call_leadership(LeadershipCall(term=term, leader_id=leader))
 
     def _act(self) -> None:
-        """Do what a majority of callers asks for."""
+        """Hands over leadership, or leaves the leader, once a majority calls for that."""
         callers, leadership = self.callers(), self.replica.leadership
         core = self.replica.core
         if leadership is None or not enough(core.configuration, callers):
@@ -219,15 +222,15 @@ class LeaderWatch:
             self.alarm.begin_anew(leader)
             self.replica.defy(NodeId(leader))
 
-    def _calls_itself(self, now_s: float) -> bool:
+    def _is_calling(self, now_s: float) -> bool:
         leadership = self._leader_elsewhere()
         if leadership is None:
             return False
         alarmed = self.alarm.standing is not None or self.clock.against(leadership) != ""
         return alarmed or (
-            self._operators is not None
-            and self._operators[0] == leadership
-            and now_s < self._operators[1]
+            self._operator_call is not None
+            and self._operator_call[0] == leadership
+            and now_s < self._operator_call[1]
         )
 
     def _leader_elsewhere(self) -> Leadership | None:
@@ -240,17 +243,17 @@ class LeaderWatch:
             for peer in self.replica.transport.peers.values():
                 peer.call_leadership(LeadershipCall(term=term, leader_id=leader))
 
-    async def _show_others(self, alarm: Alarm) -> None:
-        """Give the transaction to every node, so that each can see what becomes of it.
+    async def _share_transaction(self, alarm: Alarm) -> None:
+        """Sends the delayed transaction to every node, so that each can observe the delay.
 
-        To all at once: one that does not answer must not keep this node from calling.
+        It is sent to all at once: a silent peer must not delay this node's call.
         """
         peers = self.replica.transport.peers.values()
         others = [p for p in peers if p.connected and p.node_id != alarm.leadership[1]]
-        await asyncio.gather(*(_show(peer, alarm.pending) for peer in others))
+        await asyncio.gather(*(_forward(peer, alarm.pending) for peer in others))
 
 
-async def _show(peer: Peer, pending: Pending) -> None:
+async def _forward(peer: Peer, pending: Pending) -> None:
     try:
         await peer.forward([pending.raw])
     except LedgerError as error:

@@ -1,11 +1,10 @@
-"""Notices a leader that is given a transaction and does not order it.
+"""Detects a leader that receives a transaction and does not order it.
 
-A leader that censors still sends heartbeats, so nothing in consensus sees it. But every node keeps
-what its clients submitted until a block settles it, and the oldest of that grows too old.
+A censoring leader still sends heartbeats, so consensus does not notice it. But every node keeps its
+clients' transactions until a block settles them, and the oldest one grows too old.
 
-A leader answers for the time that a transaction waited while it led, in all its terms together, and
-for nobody else's: leading for a moment again and again hides nothing, and whoever takes over from
-such a leader has all the time that any leader has.
+A leader is responsible for the time that a transaction waited under it, summed over its terms, and
+for no other leader's time. So many short terms hide nothing, and a successor gets the full time.
 """
 
 from collections import deque
@@ -17,21 +16,21 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.pool import Pending
 
 Leadership = tuple[int, str]
-"""A term and who leads it."""
+"""A term and its leader."""
 
 _REMEMBERED: Final = 1_000
-"""Leaderships: a new one every second for longer than an alarm takes."""
+"""Leaderships remembered: enough for a new one every second until an alarm is raised."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """How long a transaction waited for one leader, in how many of its terms."""
+    """How long a transaction waited for one leader, and in how many of its terms."""
 
     waited_s: float = 0.0
     terms: int = 0
 
     def __str__(self) -> str:
-        """For logs and status."""
+        """Returns the text for logs and status."""
         terms = "one term" if self.terms == 1 else f"{self.terms} terms"
         return f"{self.waited_s:.0f} s in {terms}"
 
@@ -47,7 +46,7 @@ class Alarm:
 
     @property
     def sentence(self) -> str:
-        """For logs and status."""
+        """The text for logs and status."""
         _, leader = self.leadership
         by, code = self.pending.refusal or ("", "")
         refuses = (
@@ -62,25 +61,27 @@ class Alarm:
 
 @dataclass(slots=True)
 class OrderAlarm:
-    """The alarm of one node; times are monotonic seconds that are handed in.
+    """One node's alarm about ordering. The caller passes times, in monotonic seconds.
 
     Attributes:
         within_s: How long a leader may take.
-        standing: The alarm against the leader there is now, while it stands.
-        shared: Names those who led while a transaction waited for too long, when none of them alone
-            had all its time; else empty.
+        standing: The alarm against the current leader, if one is raised.
+        shared: Names the leaders under which a transaction waited too long in total, when none of
+            them used up its own time; otherwise empty.
     """
 
     within_s: float
     standing: Alarm | None = None
     shared: str = ""
-    _led: deque[tuple[Leadership | None, float]] = field(
+    _leaderships: deque[tuple[Leadership | None, float]] = field(
         default_factory=lambda: deque([(None, 0.0)], maxlen=_REMEMBERED)
     )
-    """Who led from when on, the newest last; None where nobody answers for the time."""
+    """Each leadership with its start, the newest last; None where no leader is responsible."""
     _late: tuple[TransactionId, int] | None = None
-    """The oldest transaction, if it has waited too long, and what was committed when it had: it may
-    be in there."""
+    """The oldest transaction if it is overdue, and the commit height when it became so.
+
+    It may be in a block up to that height that is not executed yet.
+    """
 
     def look(
         self,
@@ -91,14 +92,14 @@ class OrderAlarm:
         committed: int = 0,
         executed: int = 0,
     ) -> bool:
-        """Judge the leadership by the oldest waiting transaction; return whether an alarm is new.
+        """Checks how long the oldest transaction has waited; returns whether an alarm is new.
 
-        `leadership` is None where nobody else leads. On all `nodes` as much may have waited before
-        the transaction as here: nobody gets a leader blamed by filling their pools. `committed` and
-        `executed` are heights: a node that is behind learns late what was ordered.
+        `leadership` is None unless another node leads. Each of the `nodes` may have had as long a
+        queue ahead of the transaction as this one, so filling pools gets no leader blamed.
+        `committed` and `executed` are heights: a node that is behind learns late what was ordered.
         """
-        if leadership != self._led[-1][0]:
-            self._led.append((leadership, now_s))
+        if leadership != self._leaderships[-1][0]:
+            self._leaderships.append((leadership, now_s))
             self.standing = None
         waits = {} if oldest is None else self._waits(now_s, oldest.came_s)
         within_s = self.within_s + (oldest.behind_s * nodes if oldest else 0.0)
@@ -119,25 +120,28 @@ class OrderAlarm:
         return new
 
     def begin_anew(self, leader: str) -> None:
-        """Forget what a leader answers for: it was left for that."""
-        kept = ((None if led and led[1] == leader else led, since_s) for led, since_s in self._led)
-        self._led = deque(kept, maxlen=_REMEMBERED)
+        """Forgets the delays of a leader that was already replaced for them."""
+        remaining = (
+            (None if led and led[1] == leader else led, since_s)
+            for led, since_s in self._leaderships
+        )
+        self._leaderships = deque(remaining, maxlen=_REMEMBERED)
         self.standing = None
 
-    def _waits(self, now_s: float, came_s: float) -> dict[str, Wait]:
-        """Return how long each leader could have ordered what came then."""
+    def _waits(self, now_s: float, arrived_s: float) -> dict[str, Wait]:
+        """Returns how long a transaction that arrived at `came_s` waited under each leader."""
         waits = dict[str, Wait]()
-        for leader, waited_s in self._spans(now_s, came_s):
-            before = waits.get(leader, Wait())
-            waits[leader] = Wait(before.waited_s + waited_s, before.terms + 1)
+        for leader, waited_s in self._spans(now_s, arrived_s):
+            previous = waits.get(leader, Wait())
+            waits[leader] = Wait(previous.waited_s + waited_s, previous.terms + 1)
         return waits
 
-    def _spans(self, now_s: float, came_s: float) -> Iterator[tuple[str, float]]:
+    def _spans(self, now_s: float, arrived_s: float) -> Iterator[tuple[str, float]]:
         until_s = now_s
-        for leadership, since_s in reversed(self._led):
+        for leadership, since_s in reversed(self._leaderships):
             if leadership is not None:
-                yield leadership[1], until_s - max(since_s, came_s)
-            if since_s <= came_s:
+                yield leadership[1], until_s - max(since_s, arrived_s)
+            if since_s <= arrived_s:
                 break
             until_s = since_s
 

@@ -1,4 +1,4 @@
-"""Names a node that does something again and again that every honest node does now and then."""
+"""Detects a node that does too often what honest nodes do occasionally."""
 
 from collections import deque
 from dataclasses import dataclass, field
@@ -11,11 +11,11 @@ _REMEMBERED: Final = 10_000
 
 @dataclass(slots=True)
 class RepeatAlarm:
-    """Counts what nodes did lately; times are monotonic seconds that are handed in.
+    """Counts recent events by node. The caller passes times, in monotonic seconds.
 
     Attributes:
-        within_s: How long each time counts.
-        times: So often within that time is too often.
+        within_s: How long an event counts.
+        times: The number of events within that time that raises the alarm.
     """
 
     within_s: float
@@ -24,13 +24,13 @@ class RepeatAlarm:
     _raised: set[NodeId] = field(default_factory=set)
 
     def note(self, now_s: float, node: NodeId, times: int = 1) -> bool:
-        """Count what a node did just now; return whether that raises a new alarm."""
+        """Counts a node's event; returns whether that raises a new alarm."""
         self._seen.extend([(now_s, node)] * min(times, self.times))
-        before, self._raised = self._raised, set(self.standing(now_s))
-        return node in self._raised - before
+        previous, self._raised = self._raised, set(self.standing(now_s))
+        return node in self._raised - previous
 
     def standing(self, now_s: float) -> dict[NodeId, int]:
-        """Return the nodes that did it too often lately, and how often."""
+        """Returns the nodes with too many recent events, and their counts."""
         while self._seen and now_s - self._seen[0][0] >= self.within_s:
             self._seen.popleft()
         counts = dict[NodeId, int]()

@@ -1,9 +1,9 @@
-"""A way out while a member's node does harm: this node neither hears nor calls that member's nodes.
+"""Shuts out a harmful member: this node neither accepts nor makes calls with that member's nodes.
 
-An operator decides it for one node, at once and without the ledger. To consensus it is a cut, which
-it bears. The names stand in a file of the data folder, one a line. The node follows the file while
-it runs, so that `node shut-out --config` works whether it runs, answers nobody, or is down. A name
-has no effect any more once the ledger has removed the member and its node orders no more.
+An operator decides it for one node, at once and without the ledger. Consensus sees a partition,
+which it tolerates. The names are in a file of the data folder, one a line. The node rereads the
+file while it runs, so `node shut-out --config` works whether the node runs, hangs or is down. A
+name has no effect once the ledger has removed the member and its node has left the configuration.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ logger = logging.getLogger(__name__)
 
 
 def read(folder: Path) -> frozenset[str]:
-    """Return the names in the file of a data folder; none when there is no file.
+    """Returns the names in a data folder's file; none if there is no file.
 
     Raises:
         StorageFailure: the disk refused.
@@ -44,7 +44,7 @@ def read(folder: Path) -> frozenset[str]:
 
 
 def change(folder: Path, member: str, *, undo: bool = False) -> frozenset[str]:
-    """Put a member into the file, or take it out, durably; return the names that it has then.
+    """Adds a member to the file or removes it, durably; returns the resulting names.
 
     Raises:
         StorageFailure: the disk refused.
@@ -52,7 +52,7 @@ def change(folder: Path, member: str, *, undo: bool = False) -> frozenset[str]:
     names = read(folder) - {member} if undo else read(folder) | {member}
     write_durably(folder / _FILE, "".join(f"{name}\n" for name in sorted(names)).encode())
     if os.geteuid() == 0:
-        # The node may run as somebody else, who could not read what root wrote with a strict umask.
+        # The node may run as another user, who cannot read what root wrote with a strict umask.
         owner = folder.stat()
         os.chown(folder / _FILE, owner.st_uid, owner.st_gid)
     return names
@@ -60,11 +60,11 @@ def change(folder: Path, member: str, *, undo: bool = False) -> frozenset[str]:
 
 @dataclass(slots=True)
 class ShuttingOut:
-    """Has a running node follow its file."""
+    """Applies the file to a running node."""
 
     folder: Path
     member: MemberName
-    """Who runs this node."""
+    """The member that runs this node."""
     records: NodeRecords
     replica: Replica
     chain: ChainStore
@@ -72,11 +72,11 @@ class ShuttingOut:
 
     @property
     def members(self) -> list[MemberName]:
-        """Who is shut out now, in the order of names."""
+        """The members that are shut out now, sorted by name."""
         return sorted(set(self.records.shut_out.values()))
 
     async def shut_out(self, member: str) -> None:
-        """Neither hear nor call a member's nodes from now on.
+        """Shuts out a member's nodes from now on.
 
         Raises:
             LedgerError: MEMBER_NOT_FOUND; BAD_REQUEST for the member that runs this node.
@@ -88,18 +88,18 @@ class ShuttingOut:
         await self._change(member, undo=False)
 
     async def undo(self, member: str) -> None:
-        """Hear and call a member's nodes again."""
+        """Lets a member's nodes in again."""
         await self._change(member, undo=True)
 
     def look(self) -> None:
-        """Do as the file says, or as before while it cannot be read. Called again and again."""
+        """Applies the file; keeps the last state while it is unreadable. Called regularly."""
         try:
             self.records.shut(read(self.folder))
         except StorageFailure as failure:
             logger.warning("who is shut out is not read", extra={"reason": failure.sentence})
 
     def warnings(self) -> list[str]:
-        """Return what an operator should know, a sentence each."""
+        """Returns warnings for the operator, a sentence each."""
         warnings = list[str]()
         lacking = lacking_majority(self.replica, self.records.own_id)
         if self.members and lacking:
@@ -115,7 +115,7 @@ class ShuttingOut:
 
     async def _change(self, member: str, *, undo: bool) -> None:
         async with self._changing:
-            # In a thread: a disk may take long, and the other nodes must be heard meanwhile.
+            # In a thread: the disk may be slow, and the event loop must keep serving peers.
             self.records.shut(await asyncio.to_thread(change, self.folder, member, undo=undo))
 
     def _known(self) -> list[MemberName]:

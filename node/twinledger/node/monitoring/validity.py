@@ -1,8 +1,8 @@
-"""Until when a node's certificate counts, and the warnings before that.
+"""Warns before a node's transport certificate expires.
 
-The time is a promise to the others, that its member will renew the certificate by then. That it has
-passed is told, and is never a reason to refuse a node: records decide who may connect, and a
-consortium that let all times pass must still be able to heal itself.
+The expiry is the member's promise to renew the certificate by then. An expired certificate is
+reported but never refused: node records decide who may connect, and a consortium whose certificates
+all expired must still be able to renew them.
 """
 
 import logging
@@ -17,18 +17,18 @@ logger = logging.getLogger(__name__)
 
 
 def days_left(record: Node, now_us: int) -> int:
-    """Whole days, rounded up, that the newest certificate counts; 0 or less when it is over."""
+    """Returns the days, rounded up, until the newest certificate expires; 0 or less after that."""
     return -(-(record.certificates[-1].valid_until_us - now_us) // _DAY_US)
 
 
 def level(record: Node, now_us: int) -> int | None:
-    """The least of 30, 7, 1 and 0 days within which it ends; None while it is longer."""
+    """Returns the least of 30, 7, 1 and 0 days within which it expires; None if it lasts longer."""
     left = days_left(record, now_us)
     return min((days for days in _WARN_DAYS if left <= days), default=None)
 
 
 def warning(record: Node, now_us: int) -> str:
-    """A sentence for the operator; empty while there is time."""
+    """Returns a warning for the operator; empty while there is time."""
     if level(record, now_us) is None:
         return ""
     left = days_left(record, now_us)
@@ -39,15 +39,14 @@ def warning(record: Node, now_us: int) -> str:
 
 
 class ValidityWatch:
-    """Logs the warning once for each of its levels."""
+    """Logs the warning once at each level."""
 
     def __init__(self) -> None:
-        """Nothing has been logged yet."""
-        self._told: int | None = None
+        self._logged_level: int | None = None
 
     def look(self, record: Node | None, now_us: int) -> None:
-        """Log when the certificate has come nearer to its end."""
+        """Logs a warning when the certificate has reached the next level."""
         reached = level(record, now_us) if record else None
-        if record is not None and reached is not None and reached != self._told:
+        if record is not None and reached is not None and reached != self._logged_level:
             logger.warning(warning(record, now_us), extra={"days": days_left(record, now_us)})
-        self._told = reached
+        self._logged_level = reached

@@ -23,7 +23,7 @@ from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
 from twinledger.node.peers.node_records import NodeRecords
-from twinledger.node.snapshots.backup import BackingUp
+from twinledger.node.snapshots.backup import BackupSender
 from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import operator_service_pb2 as pb
 
@@ -53,7 +53,7 @@ class OperatorService:
     records: NodeRecords
     connections: ConnectionWatch
     heads: Heads
-    backing_up: BackingUp
+    backing_up: BackupSender
     started_s: float
 
     async def get_status(self, _: pb.GetStatusRequest) -> pb.GetStatusResponse:

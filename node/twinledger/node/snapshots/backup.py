@@ -1,9 +1,9 @@
-"""The backup of a running node: what its chain is made of, in bounded parts.
+"""Streams a backup of a running node's chain, in parts of bounded size.
 
-What is committed never changes, so the height that this node knows as committed when a backup
-begins is a consistent end of it, whatever is written meanwhile. Each part is read by itself:
-nothing of LevelDB is held open while a slow caller takes them. Nothing else of the node is in it:
-no term, no vote, no mark of what was signed, no keys.
+Committed entries never change, so the commit height at the start of a backup is a consistent end
+point, whatever is written meanwhile. Each part is read separately: a slow caller keeps no LevelDB
+iterator open. A backup holds nothing else of the node: no term, no vote, no record of signed heads,
+no keys.
 """
 
 import asyncio
@@ -23,28 +23,28 @@ from twinledger.storage.snapshots.set_certificates import encode_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 MAX_BACKUPS: Final = 2
-"""Being sent at once."""
+"""Backups being sent at the same time."""
 
 
 @dataclass(slots=True)
-class BackingUp:
-    """Sends a node's chain; used by the event loop."""
+class BackupSender:
+    """Sends the node's chain to callers. Runs on the event loop."""
 
     stores: Stores
     snapshots: SnapshotFolder
     genesis: bytes
-    """The signed file."""
-    _places: Gate = field(default_factory=lambda: Gate(MAX_BACKUPS))
+    """The signed genesis file."""
+    _gate: Gate = field(default_factory=lambda: Gate(MAX_BACKUPS))
 
     async def parts(self, request: BackupRequest) -> AsyncIterator[BackupResponse]:
-        """Yield genesis, certificates, a snapshot where it is needed, blocks, and the last height.
+        """Yields genesis, certificates, a snapshot if one is needed, blocks, and the last height.
 
         Raises:
-            LedgerError: OVERLOADED; PRUNED, when blocks went while they were being sent: what was
-                sent stays good, and the next backup goes on from there; SNAPSHOT_GONE.
-            StorageFailure: the disk gives nothing.
+            LedgerError: OVERLOADED; SNAPSHOT_GONE; PRUNED when blocks were pruned during the
+                backup: the parts already sent stay valid, and the next backup continues after them.
+            StorageFailure: the disk cannot be read.
         """
-        with self._places:
+        with self._gate:
             log, last = self.stores.log, self.stores.committed
             yield BackupResponse(genesis=self.genesis)
             yield BackupResponse(certificates=await asyncio.to_thread(self._certificates, last))
@@ -64,9 +64,9 @@ class BackingUp:
         )
 
     async def _snapshot(self, known: bytes) -> AsyncIterator[BackupResponse]:
-        """The newest snapshot, without which the log makes no chain, but for what is known.
+        """Yields the newest snapshot, which a pruned log needs, without chunks the caller has.
 
-        `known` is the caller's newest snapshot; most chunks of one stand in the next as well.
+        `known` is the id of the caller's newest snapshot. Successive snapshots share most chunks.
         """
         newest = self.snapshots.newest()
         if newest is None:
@@ -75,24 +75,24 @@ class BackingUp:
             return
         yield BackupResponse(manifest=newest.manifest_bytes)
         shared = set[bytes]()
-        with suppress(LedgerError):  # this node no longer has it, or never had
+        with suppress(LedgerError):  # this node does not have the caller's snapshot
             shared.update(self.snapshots.find(known).manifest.chunks)
         for number, wanted in enumerate(newest.manifest.chunks):
             if wanted not in shared:
                 yield BackupResponse(chunk=await asyncio.to_thread(newest.served_chunk, number))
 
     def _blocks(self, low: int, last: int) -> tuple[int, list[bytes]]:
-        """Up to a chunk's worth of entries, and the index after them."""
+        """Returns the index to continue at, and up to one chunk's worth of entries."""
         try:
-            self._check_kept(low)
+            self._check_not_pruned(low)
             entries = self.stores.log.entries(Index(low), Index(last + 1), CHUNK_BYTES)
         except LedgerError:
-            self._check_kept(low)  # it went while it was being read
+            self._check_not_pruned(low)  # it may have been pruned during the read
             raise
         pairs = ((entry_key(entry.index), encode_entry(entry)) for entry in entries)
         return entries[-1].index + 1, list(encode_chunks(pairs))
 
-    def _check_kept(self, index: int) -> None:
+    def _check_not_pruned(self, index: int) -> None:
         oldest = self.stores.log.oldest
         if index < oldest:
             raise LedgerError(Code.PRUNED, f"the oldest block it keeps is {oldest}")

@@ -1,8 +1,9 @@
-"""Is a snapshot's head certified? Asked of the node that offers it, and believed from genesis on.
+"""Checks that a fetched snapshot is certified, trusting nothing but the genesis file.
 
-The witnesses are those of genesis; every change of them in the snapshot's headers must be certified
-by the set before it, and the newest certificate must be of a head that extends the snapshot's. A
-recovery stands for all that was certified before it: it proves itself from genesis.
+The certificates come from the node that offered the snapshot. Starting with the witnesses of
+genesis, every change of the witness set in the snapshot's headers must be certified by the previous
+set, and the newest certificate must cover a head that extends the snapshot's. A recovery replaces
+the certificates before it, because it carries its own proof from genesis.
 """
 
 import asyncio
@@ -37,31 +38,31 @@ from twinledger.v1.peer_service_pb2 import (
 )
 
 MAX_BYTES: Final = 64 << 20
-"""Of the certificates that a node is asked for: it may lie without end."""
-ASKING_S: Final = 60.0
-"""How long it may take to send them."""
+"""Bound on all certificates of one peer, which could otherwise send them without end."""
+DOWNLOAD_TIMEOUT_S: Final = 60.0
+"""Time limit for receiving them."""
 
 
 class CertifiedHeads:
-    """What follows from genesis about who certifies, in a chain that was made of a snapshot."""
+    """Verifies certificates against the witness sets of a chain that was built from a snapshot."""
 
     def __init__(self, path: Path, manifest: Manifest) -> None:
-        """`path` is that of the chain, which nobody else has open."""
+        """Opens the chain at `path`, which must not be open elsewhere."""
         self._database = Database(path, REBUILD_CHAIN, cache_bytes=1 << 20)
         self._chain = ChainReader(self._database, NoBodies(), PageCache())
         self._chain_id = manifest.chain_id
         self._height = manifest.height
         self.changes: list[bytes] = []
-        """The certificates of the changes up to the snapshot, once they were checked."""
+        """The verified certificates of the witness changes up to the snapshot."""
 
     def close(self) -> None:
-        """Close the chain."""
+        """Closes the chain."""
         self._database.close()
 
     def certificate(
         self, changes: Sequence[bytes], newest: bytes, recovery: bytes = b""
     ) -> Certificate:
-        """Return a certificate of a head that is at least the snapshot's.
+        """Returns a verified certificate of the snapshot's head or of a later one.
 
         Args:
             changes: The certificates of changes of the witnesses, sizes ascending.
@@ -95,12 +96,12 @@ class CertifiedHeads:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, "nothing is certified yet")
         certificate = self._checked(later, self._height)
         if certificate.checkpoint.size <= self._height:
-            told = f"certified is size {certificate.checkpoint.size}"
-            raise LedgerError(Code.HEIGHT_NOT_REACHED, told)
+            detail = f"certified is size {certificate.checkpoint.size}"
+            raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
         return certificate
 
     def _check_opening(self) -> int:
-        """The height of the block that opened the snapshot's epoch, 0 for the first one.
+        """Returns the height of the block that opened the snapshot's epoch; 0 in the first one.
 
         Raises:
             LedgerError: PROOF_RECOVERY; SNAPSHOT_INVALID, when the recovery in the state does not
@@ -118,17 +119,17 @@ class CertifiedHeads:
             raise snapshot_invalid(f"the recovery into epoch {epoch} is of another history")
         return fork.size
 
-    def check_extends(self, certificate: Certificate, way: tuple[bytes, ...]) -> None:
-        """Hold the certified head against the snapshot's.
+    def check_extends(self, certificate: Certificate, proof: tuple[bytes, ...]) -> None:
+        """Checks the consistency proof from the snapshot's head to the certified head.
 
         Raises:
             LedgerError: PROOF_INVALID.
         """
         size, head = self._height + 1, certificate.checkpoint
-        verify_consistency(self._root(size), size, head.root, head.size, way)
+        verify_consistency(self._root(size), size, head.root, head.size, proof)
 
     def _checked(self, raw: bytes, height: int) -> Certificate:
-        """A certificate by those who are the witnesses after a block."""
+        """Returns a certificate, verified against the witnesses in force after a block."""
         consortium = Consortium.decode(self._chain.consortium_at(height))
         origin = origin_of(self._chain_id, consortium.epoch)
         return check_certificate(raw, witness_set(consortium), origin)
@@ -140,14 +141,14 @@ class CertifiedHeads:
 async def check_certified(
     peer: Peer, hello: PeerHello, path: Path, manifest: Manifest
 ) -> tuple[bytes, ...]:
-    """Refuse a snapshot whose head does not lie under a certified one.
+    """Checks that a certified head covers the snapshot's head.
 
     Returns:
-        The certificates of every change of the witnesses in it, to be kept with it.
+        The certificates of all witness changes in the snapshot, to be stored with it.
 
     Raises:
-        LedgerError: SNAPSHOT_INVALID, HEIGHT_NOT_REACHED, PROOF_INVALID, or what is wrong with a
-            certificate; CONNECTION_LOST.
+        LedgerError: SNAPSHOT_INVALID, HEIGHT_NOT_REACHED, PROOF_INVALID, the fault of a
+            certificate, or CONNECTION_LOST.
     """
     heads = CertifiedHeads(path, manifest)
     try:
@@ -166,9 +167,10 @@ async def check_certified(
 async def _checked(
     heads: CertifiedHeads, changes: Sequence[bytes], newest: bytes, recovery: bytes
 ) -> Certificate:
-    """Check certificates in a thread, as there may be thousands, and always to the end.
+    """Checks certificates in a thread, as there may be thousands.
 
-    Whoever is cancelled closes the chain next, which the thread reads.
+    On cancellation it waits for the thread: the caller closes the chain next, and the thread reads
+    it.
     """
     checking = asyncio.ensure_future(
         asyncio.to_thread(heads.certificate, changes, newest, recovery)
@@ -177,18 +179,18 @@ async def _checked(
         return await asyncio.shield(checking)
     except asyncio.CancelledError:
         await asyncio.wait([checking])
-        checking.exception()  # asyncio logs, with a traceback, what nobody asked for
+        checking.exception()  # asyncio logs a traceback for an exception that nobody retrieved
         raise
 
 
 async def _certificates(peer: Peer, hello: PeerHello) -> tuple[list[bytes], bytes, bytes]:
-    """All certificates of changes that the node has, its newest one, and what opened the epoch.
+    """Returns a peer's certificates of witness changes, its newest one, and its recovery file.
 
     Raises:
         LedgerError: SNAPSHOT_INVALID when there are too many; CONNECTION_LOST.
     """
     try:
-        async with asyncio.timeout(ASKING_S):
+        async with asyncio.timeout(DOWNLOAD_TIMEOUT_S):
             return await _all_certificates(peer, hello)
     except TimeoutError:
         detail = f"{peer.node_id} sends certificates without end"
@@ -209,7 +211,7 @@ async def _all_certificates(peer: Peer, hello: PeerHello) -> tuple[list[bytes], 
 
 
 def _size(certificate: bytes) -> int:
-    """The size a certificate says, which is not checked yet."""
+    """Returns the size that a certificate states, without verifying it."""
     try:
         return int(certificate.split(b"\n")[1])
     except (IndexError, ValueError) as error:

@@ -1,8 +1,8 @@
-"""Coming on by a snapshot: fetched from who offers it, verified whole, put in the log's place.
+"""Catches up by a snapshot: downloads it from the leader, verifies it, and installs it.
 
-What was fetched stays over restarts, so that a long fetch goes on where it was. Nothing of the
-node's own changes before everything is verified and its chain is made; then one synced file
-decides, and the node opens its folder again.
+Downloaded chunks survive a restart, so a long download resumes. The node's own data does not change
+until everything is verified and the new chain is built. Then one synced file commits the switch,
+and the node reopens its folder.
 """
 
 import asyncio
@@ -27,18 +27,21 @@ from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
 from twinledger.v1.peer_service_pb2 import FetchSnapshotResponse
 
 _PAUSE_S: Final = 0.5
-"""After a snapshot that came to nothing. It doubles while the same leader offers such ones."""
+"""Pause after a failed snapshot. It doubles while offers of the same leader keep failing."""
 _PAUSE_MAX_S: Final = 10.0
 _PAUSE_FULL_S: Final = 60.0
-"""After one that had no room here: the next is as large, and is sent from its beginning."""
-_PATIENCE_S: Final = 20.0
-"""For how long a leader may send nothing. What it sends wins it time again, else it could keep this
-node busy, which stands for no election meanwhile, with a byte now and then."""
+"""Pause after running out of disk: the next snapshot is as large, and starts from the beginning."""
+_STALL_LIMIT_S: Final = 20.0
+"""How long a leader may send nothing.
+
+Received bytes earn time back at `_SLOWEST_BYTES_PER_S`. Otherwise an occasional byte would keep
+this node downloading, and it does not stand for election meanwhile.
+"""
 _SLOWEST_BYTES_PER_S: Final = 50_000
 _SILENT_S: Final = 2.0
-"""The same, once somebody else leads: it may have lost power, which nothing else would tell."""
+"""The same limit once another node leads: silence is the only sign that the sender lost power."""
 
-_GO_ON: Final = frozenset(
+_RESUMABLE: Final = frozenset(
     {
         Code.CONNECTION_LOST,
         Code.HEIGHT_NOT_REACHED,
@@ -47,38 +50,38 @@ _GO_ON: Final = frozenset(
         Code.SNAPSHOT_GONE,
     }
 )
-"""After these, what was fetched is of use to the next try."""
+"""Errors after which the downloaded chunks are kept for the next attempt."""
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
-class SnapshotFetching:
-    """Follows the offers of leaders; used by the event loop."""
+class SnapshotFetcher:
+    """Downloads and installs the snapshots that leaders offer. Runs on the event loop."""
 
     replica: Replica
     folder: DataFolder
     thread: Executor
-    """One thread: verifies and makes the chain."""
+    """One thread that verifies the snapshot and builds the chain."""
     disk: Executor
-    """The thread that writes the log: the decision comes after all that was written."""
+    """The thread that writes the log, so that the switch is committed after all pending writes."""
     switched: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set when the folder is to be opened again."""
+    """Set when the node must reopen its folder."""
     _offer: SnapshotToInstall | None = None
-    _news: asyncio.Event = field(default_factory=asyncio.Event)
+    _new_offer: asyncio.Event = field(default_factory=asyncio.Event)
     _failed: tuple[NodeId | None, float] = (None, _PAUSE_S)
-    """Who offered the last snapshot that came to nothing, and the pause after it."""
+    """The sender of the last snapshot that failed, and the pause that followed."""
 
     def offered(self, offer: SnapshotToInstall) -> None:
-        """Take note of an offer; one of the same snapshot by another leader changes the source."""
+        """Records an offer. Another leader's offer of the same snapshot only changes the source."""
         self._offer = offer
-        self._news.set()
+        self._new_offer.set()
 
     async def run(self) -> None:
-        """Follow offers for ever."""
+        """Handles offers until it is cancelled."""
         while True:
-            await self._news.wait()
-            self._news.clear()
+            await self._new_offer.wait()
+            self._new_offer.clear()
             while (offer := self._offer) is not None and not self.switched.is_set():
                 if not self._wanted(offer):
                     self._offer = None
@@ -89,10 +92,10 @@ class SnapshotFetching:
         return self.replica.core.pending_snapshot == offer.snapshot
 
     async def _attempt(self, offer: SnapshotToInstall) -> float:
-        """Follow an offer; return for how many seconds to leave the leader alone then.
+        """Downloads and installs one offer; returns the seconds to pause before the next attempt.
 
-        Whatever is raised over what a leader sends is its fault, and no reason to end this node.
-        Only the failure of this node's own disk is.
+        An exception caused by a leader's data must not stop this node. Only a failure of its own
+        disk does.
         """
         try:
             files = await self._fetch(offer)
@@ -110,12 +113,12 @@ class SnapshotFetching:
         return 0.0
 
     async def _fail(self, offer: SnapshotToInstall, error: LedgerError) -> float:
-        """Give an offer up; return for how long to pause."""
+        """Abandons an offer; returns the seconds to pause."""
         fields = {"peer": offer.sender, "height": offer.snapshot.index, "reason": str(error)}
         logger.warning("the snapshot is not there yet", extra=fields)
-        if error.code not in _GO_ON:
+        if error.code not in _RESUMABLE:
             await asyncio.to_thread(self.folder.snapshots.drop_incoming)
-        # Whoever leads offers anew, and that may be another one by now, with an older snapshot.
+        # The current leader will offer again. It may be another node, with an older snapshot.
         self.replica.snapshot_failed(offer)
         sender, pause_s = self._failed
         pause_s = min(2 * pause_s, _PAUSE_MAX_S) if sender == offer.sender else _PAUSE_S
@@ -123,23 +126,23 @@ class SnapshotFetching:
         return _PAUSE_FULL_S if error.code is Code.DISK_LOW else pause_s
 
     async def _fetch(self, offer: SnapshotToInstall) -> SnapshotFiles | None:
-        """Fetch what is missing; None when the offer changed meanwhile."""
+        """Downloads the missing chunks; returns None if the offer changed meanwhile."""
         peer = self.replica.transport.peers.get(offer.sender)
         if peer is None:
             raise LedgerError(Code.PEER_UNKNOWN, offer.sender)
-        patience = _Patience(offer.sender, lambda: self.replica.core.leader)
+        reader = _PartReader(offer.sender, lambda: self.replica.core.leader)
         files = await asyncio.to_thread(self.folder.snapshots.begun, offer.snapshot.data)
         if files is None:
-            files = await self._begin(offer, peer, patience)
-        taken = await asyncio.to_thread(lambda: files.size_bytes)
+            files = await self._begin(offer, peer, reader)
+        fetched_bytes = await asyncio.to_thread(lambda: files.size_bytes)
         for run in _runs(await asyncio.to_thread(lambda: files.missing)):
             parts = peer.fetch_snapshot(offer.snapshot.data, run.start)
             try:
-                await patience.next(parts)  # the manifest again
+                await reader.next(parts)  # the manifest again
                 for number in run:
-                    part = await patience.next(parts)
-                    taken += len(part.chunk)
-                    self._check_room(taken)
+                    part = await reader.next(parts)
+                    fetched_bytes += len(part.chunk)
+                    self._check_room(fetched_bytes)
                     await asyncio.to_thread(files.keep, number, part.chunk)
                     if self._offer != offer or not self._wanted(offer):
                         return None
@@ -147,25 +150,27 @@ class SnapshotFetching:
                 await parts.aclose()
         return files
 
-    def _check_room(self, taken: int) -> None:
-        """Refuse a snapshot that would fill the disk: its chain takes as much again."""
+    def _check_room(self, fetched_bytes: int) -> None:
+        """Refuses a snapshot that would fill the disk: its chain takes as much room again."""
         self.folder.snapshots.check_room()
-        if taken > self.folder.disk.free_bytes:
-            raise LedgerError(Code.DISK_LOW, f"no room for the chain of {taken} bytes fetched")
+        if fetched_bytes > self.folder.disk.free_bytes:
+            raise LedgerError(
+                Code.DISK_LOW, f"no room for the chain of {fetched_bytes} bytes fetched"
+            )
 
     async def _begin(
-        self, offer: SnapshotToInstall, peer: Peer, patience: "_Patience"
+        self, offer: SnapshotToInstall, peer: Peer, reader: "_PartReader"
     ) -> SnapshotFiles:
-        """Fetch the manifest, and find the chunks that other snapshots here have as well."""
+        """Downloads the manifest, and reuses the chunks that local snapshots already have."""
         parts = peer.fetch_snapshot(offer.snapshot.data, 0)
         try:
-            manifest = (await patience.next(parts)).manifest
+            manifest = (await reader.next(parts)).manifest
         finally:
             await parts.aclose()
         return await asyncio.to_thread(self._open, offer, manifest)
 
     def _open(self, offer: SnapshotToInstall, manifest: bytes) -> SnapshotFiles:
-        """Make the folder of a snapshot; in a thread, as a manifest may have 32 MiB."""
+        """Creates the snapshot's folder. Runs in a thread, as a manifest may have 32 MiB."""
         if not matches(offer.snapshot, Manifest.decode(manifest)):
             raise snapshot_invalid("its manifest is not of what was offered")
         return self.folder.snapshots.incoming(manifest)
@@ -189,16 +194,16 @@ class SnapshotFetching:
 
 
 @dataclass(slots=True)
-class _Patience:
-    """Reads the parts of one snapshot, from one leader."""
+class _PartReader:
+    """Reads the parts of one snapshot from one leader, and gives up when they come too slowly."""
 
     sender: NodeId
     leader: Callable[[], NodeId | None]
-    """Who leads by now."""
-    left_s: float = _PATIENCE_S
+    """Returns the current leader."""
+    left_s: float = _STALL_LIMIT_S
 
     async def next(self, parts: AsyncIterator[FetchSnapshotResponse]) -> FetchSnapshotResponse:
-        """Return the next part.
+        """Returns the next part.
 
         Raises:
             LedgerError: CONNECTION_LOST, also when it does not come in time.
@@ -212,8 +217,8 @@ class _Patience:
         if part is None:
             raise LedgerError(Code.CONNECTION_LOST, f"{self.sender} ended the stream early")
         took_s = asyncio.get_running_loop().time() - began_s
-        won_s = part.ByteSize() / _SLOWEST_BYTES_PER_S
-        self.left_s = min(_PATIENCE_S, self.left_s - took_s + won_s)
+        earned_s = part.ByteSize() / _SLOWEST_BYTES_PER_S
+        self.left_s = min(_STALL_LIMIT_S, self.left_s - took_s + earned_s)
         return part
 
     async def _next(
@@ -226,13 +231,13 @@ class _Patience:
                     raise TimeoutError
             return coming.result()
         finally:
-            # Nobody may close the stream while it is being read.
+            # The stream must not be closed while it is being read.
             coming.cancel()
             await asyncio.wait([coming])
 
 
 def _runs(numbers: Iterable[int]) -> Iterator[range]:
-    """Yield the runs of successive numbers in ascending ones."""
+    """Yields the ranges of consecutive numbers in an ascending sequence."""
     for _, run in groupby(enumerate(numbers), key=lambda each: each[1] - each[0]):
-        found = [number for _, number in run]
-        yield range(found[0], found[-1] + 1)
+        consecutive = [number for _, number in run]
+        yield range(consecutive[0], consecutive[-1] + 1)

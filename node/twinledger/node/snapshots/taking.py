@@ -1,9 +1,8 @@
-"""Taking snapshots of the own chain, and letting old blocks go as the operator has set it.
+"""Takes snapshots of this node's chain, and prunes old blocks by the operator's retention policy.
 
-A snapshot is taken from time to time, so that whoever is far behind, or new, is brought on by it
-and not block by block. From then on consensus sees the log only from a little before it. That
-deletes nothing: blocks go only by the operator's retention policy, and never one that consensus may
-still send or that is above the newest certified height.
+Snapshots let a new or lagging node catch up without replaying every block. After one is taken,
+consensus sees the log only from shortly before it, but nothing is deleted. Only the retention
+policy deletes blocks, and never one that consensus may still send or that is not yet certified.
 """
 
 import asyncio
@@ -26,14 +25,14 @@ from twinledger.storage.snapshots.format import Manifest, described, first_seen
 from twinledger.storage.snapshots.set_certificates import write_certificates
 
 PRUNED_AT_ONCE: Final = 512
-"""Blocks, so that nothing else waits long for the disk."""
+"""Blocks pruned in one step, so that other writes never wait long for the disk."""
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
-class SnapshotTaking:
-    """Takes snapshots and prunes; used by the event loop."""
+class SnapshotTaker:
+    """Takes snapshots and prunes blocks. Runs on the event loop."""
 
     chain: ChainStore
     log: LogStore
@@ -41,38 +40,38 @@ class SnapshotTaking:
     folder: SnapshotFolder
     chain_id: bytes
     thread: Executor
-    """One thread: snapshots are written in order, and space is given back."""
+    """One thread that writes snapshots in order and reclaims space."""
     disk: Executor
     """The thread that writes the log."""
     execution: Executor
     """The thread that writes the chain."""
     every: int
-    """Blocks between two snapshots at least; 0 for none."""
+    """The least number of blocks between two snapshots; 0 disables them."""
     keep_blocks: int
-    """Blocks whose bodies are kept; 0 for all."""
+    """How many block bodies are retained; 0 for all."""
     certified: Callable[[], int]
-    """The newest certified height."""
+    """Returns the newest certified height."""
     newest: Manifest | None = None
-    """Of the newest snapshot, offered or not yet."""
+    """The manifest of the newest snapshot, whether or not it is offered yet."""
     _certificates_of: int = -1
     """The height of the newest snapshot that has its certificates beside it."""
     _not_before: int = 0
-    """Where it is tried again after there was no room for one."""
+    """The height at which to try again after a snapshot did not fit on the disk."""
     _reclaimed: int = 0
     _remembered: range = range(0)
-    """The blocks whose transactions could come again, when that was last asked."""
+    """The blocks whose transactions could still be resubmitted, as last computed."""
 
     async def run(self) -> None:
-        """Look after both for ever, a few times a second."""
+        """Calls `look` a few times a second until it is cancelled."""
         while True:
             try:
                 await self.look()
-            except OutOfFiles as failure:  # nothing waits for a snapshot: the next time, then
+            except OutOfFiles as failure:  # nothing depends on this snapshot: retry later
                 logger.warning("no snapshot is taken", extra={"reason": failure.sentence})
             await asyncio.sleep(0.2)
 
     async def look(self) -> None:
-        """Take a snapshot if it is time, offer the newest if it may be, prune what may go."""
+        """Takes a snapshot if one is due, offers the newest once certified, and prunes."""
         applied = self.chain.applied_height or 0
         if self._is_due(applied):
             await self._take()
@@ -81,10 +80,10 @@ class SnapshotTaking:
             await self._prune(applied)
 
     def _is_due(self, applied: int) -> bool:
-        """Whether as much has happened since the newest snapshot as the next one writes anew.
+        """Returns whether the log has grown by as many bytes as the next snapshot would write.
 
-        So what snapshots write grows with what happens, however large the state is. One that was
-        found damaged is replaced at once: nobody who needs it can go on before.
+        So snapshot writes grow with the traffic, not with the size of the state. A damaged snapshot
+        is replaced at once, because nodes that need it cannot proceed.
         """
         if not self.every or applied < self._not_before:
             return False
@@ -99,12 +98,12 @@ class SnapshotTaking:
         loop = asyncio.get_running_loop()
         try:
             with self.chain.snapshot() as pinned:
-                taken = await loop.run_in_executor(self.thread, self._taken, pinned)
+                taken = await loop.run_in_executor(self.thread, self._write_snapshot, pinned)
         except LedgerError as error:
             if error.code is Code.DISK_LOW:
                 self._not_before = (self.chain.applied_height or 0) + self.every
                 await loop.run_in_executor(self.thread, self.folder.drop_making)
-            elif error.code is not Code.OVERLOADED:  # too many reads are open: the next time, then
+            elif error.code is not Code.OVERLOADED:  # too many open reads: retry later
                 raise
             logger.warning("no snapshot is taken", extra={"reason": str(error)})
             return
@@ -114,33 +113,33 @@ class SnapshotTaking:
             extra={"height": taken.manifest.height, "chunks": len(taken.manifest.chunks)},
         )
 
-    def _taken(self, pinned: ChainSnapshot) -> SnapshotFiles:
+    def _write_snapshot(self, pinned: ChainSnapshot) -> SnapshotFiles:
         index = Index(pinned.applied_height or 0)
-        place = Position(index, self.log.term(index), self.log.hash(index))
-        return take_snapshot(self.folder, pinned, self.chain_id, place)
+        position = Position(index, self.log.term(index), self.log.hash(index))
+        return take_snapshot(self.folder, pinned, self.chain_id, position)
 
     async def _offer(self, applied: int) -> None:
-        """Once its height is certified, so is every change of the witnesses before it."""
+        """Offers the newest snapshot once it, and so every witness change in it, is certified."""
         if self.newest is None or self.newest.height > self.certified():
             return
         if self._certificates_of != self.newest.height:
             loop = asyncio.get_running_loop()
-            await loop.run_in_executor(self.thread, self._certify, self.newest)
+            await loop.run_in_executor(self.thread, self._store_certificates, self.newest)
             self._certificates_of = self.newest.height
         self.log.compact(first_seen(self.newest, applied), described(self.newest))
 
-    def _certify(self, manifest: Manifest) -> None:
+    def _store_certificates(self, manifest: Manifest) -> None:
         last = manifest.height + 1
         certificates = [raw for size, raw in self.book.changes() if size <= last]
         try:
             write_certificates(self.folder.find(manifest.id).path, certificates)
-        except LedgerError as error:  # somebody took its folder away
+        except LedgerError as error:  # its folder was deleted
             logger.warning("a snapshot gets no certificates", extra={"reason": str(error)})
 
     async def _prune(self, applied: int) -> None:
         loop = asyncio.get_running_loop()
         if not self._remembered or applied - self._remembered[-1] >= PRUNED_AT_ONCE:
-            # It reads every change of the consortium in a week: each member may make hundreds.
+            # This reads a week of consortium changes, and each member may make hundreds.
             self._remembered = await loop.run_in_executor(
                 self.thread, remembered, self.chain, applied
             )
@@ -161,6 +160,6 @@ class SnapshotTaking:
             await loop.run_in_executor(self.thread, self._reclaim)
 
     def _reclaim(self) -> None:
-        """Have LevelDB give back the room of what was deleted: it does so only when compacting."""
+        """Makes LevelDB free the space of deleted records, which it does only when compacting."""
         self.log.reclaim()
         self.chain.reclaim()
