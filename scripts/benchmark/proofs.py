@@ -35,8 +35,8 @@ from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.building.histories import history_claim, transaction_claim
+from twinledger.proofs.checking.trust import Standing
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.standing import Standing
 from twinledger.proofs.verify import verify
 from twinledger.v1 import operation_pb2
 

@@ -61,7 +61,8 @@ from twinledger.node.monitoring.leader_watch import LeaderWatch
 from twinledger.node.ordering import preparation
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.running import Node
-from twinledger.proofs import standing, verify
+from twinledger.proofs import verify
+from twinledger.proofs.checking import trust
 from twinledger.storage.folder.data_folder import DataFolder
 
 FOUNDERS: Final = 4
@@ -675,7 +676,7 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
         (Consortium, "decode"),
         (tomllib, "loads"),
         (preparation, "prepare"),
-        (standing, "read_genesis"),
+        (trust, "read_genesis"),
         (verify, "head_from_genesis"),
     ):
         yield patch.object(module, name, staticmethod(lru_cache(10_000)(getattr(module, name))))

@@ -9,11 +9,11 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.proofs.bundle import MAX_BYTES
-from twinledger.proofs.proven import Proven
-from twinledger.proofs.recovered import check_kept
+from twinledger.proofs.checking.recovery import check_kept
+from twinledger.proofs.checking.rendering import time_text
+from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import check_kept_head, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verified
-from twinledger.proofs.words import time_text
 
 _CHAIN_ID_BYTES = 32
 

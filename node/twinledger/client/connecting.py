@@ -25,7 +25,7 @@ from twinledger.consortium import members
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.standing import Standing
+from twinledger.proofs.checking.trust import Standing
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
 
 _LOOK_SECONDS: Final = 4.0

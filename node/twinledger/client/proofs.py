@@ -15,10 +15,10 @@ from twinledger.client.building import request
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.transaction import transaction_id
-from twinledger.proofs import signed
+from twinledger.proofs import signed_transactions
 from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.proven import Proven
-from twinledger.proofs.standing import Standing
+from twinledger.proofs.checking.result import Proven
+from twinledger.proofs.checking.trust import Standing
 from twinledger.proofs.verify import trusted_head, verify
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -264,7 +264,7 @@ _ABOUT: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
     ("silence", "from_height"): lambda claim, height: _height(claim.first) == height,
     ("silence", "to_height"): lambda claim, height: _height(claim.last) == height,
     ("transaction", "transaction_id"): lambda claim, asked: (
-        transaction_id(signed.split(claim.transaction).body) == asked
+        transaction_id(signed_transactions.split(claim.transaction).body) == asked
     ),
     ("state", "keys"): lambda claim, keys: [each.key for each in claim.values] == keys,
     ("parts", "twins"): _asked_parts,

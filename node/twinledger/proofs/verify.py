@@ -15,7 +15,6 @@ from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.heads.cosignature import Cosignature
 from twinledger.ledger.heads.endorsement import later_part
 from twinledger.ledger.heads.note import NoteLine, SignedNote, encode_note
-from twinledger.proofs import recovered
 from twinledger.proofs.bundle import (
     Bundle,
     GenesisAnchor,
@@ -23,23 +22,17 @@ from twinledger.proofs.bundle import (
     ShownChange,
     ShownRecovery,
 )
-from twinledger.proofs.checks import (
-    check_absent,
-    check_head,
-    check_property,
-    check_silence,
-    check_twin,
-)
-from twinledger.proofs.claims import Claim, HeadClaim
-from twinledger.proofs.history_check import check_history
-from twinledger.proofs.proven import Proven, Told
-from twinledger.proofs.read_checks import (
+from twinledger.proofs.checking import recovery as recovered
+from twinledger.proofs.checking.history import check_history
+from twinledger.proofs.checking.reads import (
     check_block,
     check_parts,
     check_state,
     check_transactions,
 )
-from twinledger.proofs.standing import (
+from twinledger.proofs.checking.result import Proven, Told
+from twinledger.proofs.checking.transactions import check_transaction
+from twinledger.proofs.checking.trust import (
     Standing,
     after_change,
     at_genesis,
@@ -47,7 +40,14 @@ from twinledger.proofs.standing import (
     read_consortium,
     set_of,
 )
-from twinledger.proofs.transaction_check import check_transaction
+from twinledger.proofs.checking.twins import (
+    check_absent,
+    check_head,
+    check_property,
+    check_silence,
+    check_twin,
+)
+from twinledger.proofs.claims import Claim, HeadClaim
 
 _CHECKS: Final[dict[str, Callable[[Any, Checkpoint], Told]]] = {
     "head": check_head,

@@ -28,7 +28,7 @@ from twinledger.ledger.heads.checkpoint import head_of
 from twinledger.ledger.heads.note import NoteLine, SignedNote
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import encode_claim
-from twinledger.proofs.light import follow
+from twinledger.proofs.light_client import follow
 from twinledger.v1 import consortium_service_pb2 as pbc
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import twin_service_pb2

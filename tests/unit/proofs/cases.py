@@ -17,8 +17,8 @@ from twinledger.proofs.building.reads import (
     state_claim,
     updates_claim,
 )
+from twinledger.proofs.checking.trust import Standing
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.standing import Standing
 from twinledger.proofs.verify import verify
 
 PUMP, TANK = TwinId("pump-7"), TwinId("tank-1")

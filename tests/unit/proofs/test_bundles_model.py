@@ -21,7 +21,7 @@ from twinledger.proofs.building.reads import (
 )
 from twinledger.proofs.bundle import encode_claim
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.light import claimed, follow
+from twinledger.proofs.light_client import claimed, follow
 from twinledger.proofs.verify import verify
 
 TWINS = [TwinId(f"twin-{number}") for number in range(4)]

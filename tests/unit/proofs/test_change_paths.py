@@ -17,8 +17,8 @@ from twinledger.ledger.heads.note import SignedNote
 from twinledger.ledger.trees.history_proof import encode_way
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import Bundle, ShownChange
-from twinledger.proofs.light import follow
-from twinledger.proofs.standing import Standing
+from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.light_client import follow
 from twinledger.proofs.verify import verify
 
 

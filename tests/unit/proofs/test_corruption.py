@@ -18,6 +18,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.checking.trust import Standing
 from twinledger.proofs.claims import (
     AbsentClaim,
     BlockClaim,
@@ -29,7 +30,6 @@ from twinledger.proofs.claims import (
     StateClaim,
     TransactionsClaim,
 )
-from twinledger.proofs.standing import Standing
 from twinledger.proofs.verify import verify
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf

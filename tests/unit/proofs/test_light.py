@@ -14,8 +14,8 @@ from tests.unit.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import Bundle, HeadAnchor, encode_claim
-from twinledger.proofs.light import claimed, follow
-from twinledger.proofs.standing import Standing
+from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.light_client import claimed, follow
 
 TANK = TwinId("tank-1")
 

@@ -18,7 +18,7 @@ from tests.unit.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.proofs.building.histories import transaction_claim
 from twinledger.proofs.bundle import Bundle, HeadAnchor, ShownRecovery
-from twinledger.proofs.recovered import check_kept
+from twinledger.proofs.checking.recovery import check_kept
 from twinledger.proofs.verify import check_kept_head, verify, verify_recovery
 
 CHAIN = world().genesis.chain_id

@@ -23,10 +23,10 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.history_proof import encode_way
 from twinledger.ledger.trees.history_tree import inclusion_proof
 from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.proofs.block_paths import check_leaf, sides_of
 from twinledger.proofs.building.histories import history_claim, transaction_claim
 from twinledger.proofs.building.reads import state_claim
 from twinledger.proofs.bundle import Bundle, GenesisAnchor, ShownChange
-from twinledger.proofs.sides import check_leaf, sides_of
 from twinledger.proofs.verify import trusted_head, verify
 
 

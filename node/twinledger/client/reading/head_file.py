@@ -13,7 +13,7 @@ from pathlib import Path
 
 from twinledger.credentials.atomic_file import replace_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.standing import Standing
+from twinledger.proofs.checking.trust import Standing
 from twinledger.proofs.verify import trusted_head
 
 _SUFFIX = ".head"

@@ -21,10 +21,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.cosignature import timestamp_s
 from twinledger.ledger.heads.note import SignedNote
-from twinledger.proofs import light
+from twinledger.proofs import light_client
 from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.checking.trust import Standing
 from twinledger.proofs.claims import HeadClaim
-from twinledger.proofs.standing import Standing
 
 FRESH_SECONDS: Final = 0.25
 """How long a head serves reads before a newer one is asked for."""
@@ -261,7 +261,9 @@ class Light:
             async with naming_truncation(node, seconds, before):
                 answer = await node.ledger.Prove(message, timeout=seconds)
                 raw = answer.bundle
-                standing = await _verified(node, light.follow, raw, self._session.chain_id, before)
+                standing = await _verified(
+                    node, light_client.follow, raw, self._session.chain_id, before
+                )
             if standing.size <= least:
                 said = f"{node.address} proves no head above height {least}"
                 raise LedgerError(Code.HEIGHT_NOT_REACHED, said)
@@ -341,7 +343,7 @@ def signed_at_s(certificate: bytes) -> int:
 def _answered(
     raw: bytes, question: Question, standing: Standing, certificate: bytes, now: bool
 ) -> Answered:
-    claim, told = light.claimed(raw, standing)
+    claim, told = light_client.claimed(raw, standing)
     height = standing.size - 1
     if not answers(claim, question):
         raise LedgerError(Code.PROOF_INVALID, "it proves something else than was asked")

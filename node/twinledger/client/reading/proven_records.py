@@ -21,7 +21,8 @@ from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Section
 from twinledger.ledger.transaction import operation_messages
-from twinledger.proofs import signed
+from twinledger.proofs import signed_transactions
+from twinledger.proofs.block_paths import may_stand
 from twinledger.proofs.claims import (
     BlockClaim,
     Disclosed,
@@ -31,7 +32,6 @@ from twinledger.proofs.claims import (
     TransactionsClaim,
     TwinClaim,
 )
-from twinledger.proofs.sides import may_stand
 from twinledger.twins import records
 from twinledger.twins.tree import RELATIONSHIPS
 from twinledger.v1 import operation_pb2, twin_service_pb2
@@ -197,7 +197,7 @@ class ProvenTransaction:
         _check_place(self.shown, index)
         if not self.receipt.committed:
             return
-        split = signed.split(self.shown.transaction)
+        split = signed_transactions.split(self.shown.transaction)
         operations = operation_messages(split.body)
         for number, (operation, event) in enumerate(
             zip(operations, self.receipt.events, strict=True)
@@ -210,7 +210,7 @@ class ProvenTransaction:
                     operation_index=number,
                     origin=twin_service_pb2.Origin(
                         transaction_id=self.receipt.transaction_id,
-                        authors=signed.authors(split),
+                        authors=signed_transactions.authors(split),
                         observed_at_us=_observed_at_us(operation),
                         block_time_us=self.header.time_us,
                         cursor=twin_service_pb2.Cursor(height=self.header.height, index=index),

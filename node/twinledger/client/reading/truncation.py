@@ -19,8 +19,8 @@ from twinledger.client.connection.nodes import Node
 from twinledger.client.proofs import head as head_question
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of, head_of
-from twinledger.proofs import light
-from twinledger.proofs.standing import Standing
+from twinledger.proofs import light_client
+from twinledger.proofs.checking.trust import Standing
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _OTHER_WAY: Final = frozenset({Code.HEAD_CONFLICT, Code.PROOF_NOT_ANCHORED})
@@ -66,7 +66,7 @@ async def _truncation(
             return None
         message = head_question().to_message(0)
         raw = (await node.ledger.Prove(message, timeout=deadline.remaining)).bundle
-        return await asyncio.to_thread(light.truncation, raw, known)
+        return await asyncio.to_thread(light_client.truncation, raw, known)
     except grpc.aio.AioRpcError:
         end_if_cancelled()
         return None

@@ -12,7 +12,7 @@ from typing import Final
 
 from twinledger.consortium.heads.checks import Check, Purpose
 from twinledger.consortium.heads.gathering import Gathering
-from twinledger.consortium.heads.roots import OwnHeads
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.signing import Signing
 from twinledger.consortium.heads.suspicions import Question, Suspicions
 from twinledger.consortium.witnesses import Certificate, WitnessSet

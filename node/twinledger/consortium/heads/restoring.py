@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from twinledger.consortium.heads.gathering import Endorsed, Gathering
 from twinledger.consortium.heads.keeper import HeadKeeper
-from twinledger.consortium.heads.roots import OwnHeads
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.signing import Signing
 from twinledger.consortium.witnesses import Certificate, WitnessSet, check_certificate
 from twinledger.ledger.errors import LedgerError

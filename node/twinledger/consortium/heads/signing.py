@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from twinledger.consortium.heads.roots import OwnHeads
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.heads.checkpoint import Checkpoint
 

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from itertools import combinations, product
 from typing import Final
 
-from twinledger.consortium.heads.roots import OwnHeads
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.witnesses import WitnessSet
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint

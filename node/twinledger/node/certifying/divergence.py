@@ -9,7 +9,7 @@ import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from twinledger.consortium.heads.roots import OwnHeads
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader

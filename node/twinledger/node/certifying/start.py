@@ -6,8 +6,8 @@ from functools import partial
 from itertools import takewhile
 
 from twinledger.consortium.heads import HeadKeeper
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.restoring import Kept, restore
-from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, load_consortium
 from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.consortium.storing import find_endorsement

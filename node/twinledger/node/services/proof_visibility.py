@@ -20,7 +20,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.node.services.updates import updates_of
 from twinledger.node.services.visibility import Sight
-from twinledger.proofs import signed
+from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import PropertyClaim, StateClaim
 from twinledger.twins.policy import POLICIES
 from twinledger.twins.state_keys import TWINS
@@ -111,7 +111,7 @@ class ProofSight:
 
 def _authors(raw: bytes) -> Sequence[str]:
     try:
-        return signed.authors(signed.split(raw))
+        return signed_transactions.authors(signed_transactions.split(raw))
     except LedgerError:
         return ()  # a faulty leader can put anything into a block
 

@@ -11,7 +11,8 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.history_proof import encode_way
 from twinledger.ledger.trees.history_tree import HistoryReader, Place, append, inclusion_proof
-from twinledger.proofs import signed
+from twinledger.proofs import signed_transactions
+from twinledger.proofs.block_paths import sides_of
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.sources import UpdatePlace
 from twinledger.proofs.bundle import MAX_BYTES
@@ -22,7 +23,6 @@ from twinledger.proofs.claims import (
     ShownUpdate,
     TransactionClaim,
 )
-from twinledger.proofs.sides import sides_of
 from twinledger.twins.records import Twin
 
 _PAGE = 1_000
@@ -130,7 +130,7 @@ class _Items:
             self._size += len(raw)
             if self._size > MAX_BYTES:
                 raise too_large()
-            self.transactions[found] = signed.split(raw)
+            self.transactions[found] = signed_transactions.split(raw)
 
     def _read(self, height: int) -> tuple[int, BlockHeader, list[bytes] | None]:
         if self._block is None or self._block[0] != height:

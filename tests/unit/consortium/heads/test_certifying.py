@@ -16,7 +16,7 @@ from tests.unit.consortium.heads.world import (
 )
 from twinledger.consortium.heads import Purpose
 from twinledger.consortium.heads.claims import MAX_CLAIMS
-from twinledger.consortium.heads.roots import OwnHeads
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.signing import MAX_BATCH, Signing
 from twinledger.consortium.witnesses import check_certificate
 from twinledger.ledger.errors import Code, LedgerError

@@ -25,8 +25,8 @@ from tests.unit.consortium.heads.world import (
     signed,
     witnesses,
 )
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.restoring import Kept, restore
-from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.witnesses import (
     Certificate,
     WitnessSet,

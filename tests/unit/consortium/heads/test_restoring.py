@@ -14,8 +14,8 @@ from tests.unit.consortium.heads.world import (
     now_us,
     signed,
 )
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.restoring import Kept, restore
-from twinledger.consortium.heads.roots import OwnHeads
 from twinledger.consortium.witnesses import certify, check_certificate
 from twinledger.ledger.heads.endorsement import Endorsement
 

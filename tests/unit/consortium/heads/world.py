@@ -11,7 +11,7 @@ from hashlib import sha256
 from tests.unit.ledger.trees import MemoryHistory
 from twinledger.consortium.heads import Found, HeadKeeper
 from twinledger.consortium.heads.gathering import Gathering
-from twinledger.consortium.heads.roots import OwnHeads
+from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.signing import Signing
 from twinledger.consortium.rules import default_quorum
 from twinledger.consortium.witnesses import Certificate, Witness, WitnessSet

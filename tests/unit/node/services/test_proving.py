@@ -36,7 +36,7 @@ from twinledger.node.calls.methods import Audience
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.clock import Clock
 from twinledger.node.services.proving import Proving
-from twinledger.proofs import light
+from twinledger.proofs import light_client
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import Claim
@@ -304,14 +304,14 @@ def test_a_claim_comes_with_the_newest_head_that_it_is_made_under(ledger: Ledger
     message = ask.readable_twin("pump-7").to_message(0)
     message.with_head = True
     answer = ledger.answer(AUDITOR, message)
-    head = light.follow(answer.bundle, ledger.genesis.chain_id, None)
-    claim, told = light.claimed(answer.claim, head)
+    head = light_client.follow(answer.bundle, ledger.genesis.chain_id, None)
+    claim, told = light_client.claimed(answer.claim, head)
     assert (claim.kind, told.header.height) == ("twin", head.size - 1)
     # From there on, too.
     message.trusted_size = head.size
     answer = ledger.answer(AUDITOR, message)
-    assert light.follow(answer.bundle, ledger.genesis.chain_id, head) == head
-    assert light.claimed(answer.claim, head)[0] == claim
+    assert light_client.follow(answer.bundle, ledger.genesis.chain_id, head) == head
+    assert light_client.claimed(answer.claim, head)[0] == claim
 
 
 @pytest.mark.parametrize("question", [ask.twin("nobody"), ask.twin("pump-7"), ask.absent("open-1")])
@@ -320,7 +320,7 @@ def test_a_refused_claim_leaves_the_head_alone(ledger: Ledger, question: Questio
     message = question.to_message(0)
     message.with_head = True
     answer = ledger.answer(DEVICE, message)
-    assert light.follow(answer.bundle, ledger.genesis.chain_id, None).head is not None
+    assert light_client.follow(answer.bundle, ledger.genesis.chain_id, None).head is not None
     assert not answer.claim
 
 

@@ -15,7 +15,7 @@ from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of
 from twinledger.proofs.bundle import ShownRecovery
-from twinledger.proofs.standing import Standing, check_extends, refusing
+from twinledger.proofs.checking.trust import Standing, check_extends, refusing
 
 HeadVerifier = Callable[[bytes, bytes], Standing]
 """Verifies the bundle of a head from genesis, of a chain id; returns where one then stands."""

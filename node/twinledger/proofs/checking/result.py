@@ -8,8 +8,8 @@ from typing import Any
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.header import BlockHeader
-from twinledger.proofs.standing import Standing
-from twinledger.proofs.words import time_text
+from twinledger.proofs.checking.rendering import time_text
+from twinledger.proofs.checking.trust import Standing
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,10 @@ from twinledger.ledger.limits import MOST_PATH_DEPTH
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Section
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
-from twinledger.proofs import leaves
+from twinledger.proofs.checking import leaves
+from twinledger.proofs.checking.rendering import plural, time_text
+from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.trust import included, read_consortium, refusing
 from twinledger.proofs.claims import (
     AbsentClaim,
     HeadClaim,
@@ -26,9 +29,6 @@ from twinledger.proofs.claims import (
     SilenceClaim,
     TwinClaim,
 )
-from twinledger.proofs.proven import Told
-from twinledger.proofs.standing import included, read_consortium, refusing
-from twinledger.proofs.words import plural, time_text
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf

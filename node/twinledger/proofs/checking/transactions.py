@@ -8,13 +8,13 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import transaction_id
 from twinledger.ledger.trees.history_proof import decode_way
-from twinledger.proofs import signed
-from twinledger.proofs.checks import AGREED
+from twinledger.proofs import signed_transactions
+from twinledger.proofs.block_paths import check_leaf
+from twinledger.proofs.checking.rendering import time_text
+from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.trust import included, refusing
+from twinledger.proofs.checking.twins import AGREED
 from twinledger.proofs.claims import ShownOutcome, TransactionClaim
-from twinledger.proofs.proven import Told
-from twinledger.proofs.sides import check_leaf
-from twinledger.proofs.standing import included, refusing
-from twinledger.proofs.words import time_text
 
 _WHY = "why it was rejected: no hash covers the error's code"
 
@@ -63,7 +63,7 @@ def check_outcome(
         if not receipt.consumed:
             detail = "this copy did not count in its block, so it is no outcome of the transaction"
             raise LedgerError(Code.PROOF_TRANSACTION, detail)
-        split = signed.split(shown.transaction)
+        split = signed_transactions.split(shown.transaction)
         if receipt.transaction_id != transaction_id(split.body):
             raise LedgerError(Code.PROOF_TRANSACTION, "the receipt is another transaction's")
-        return receipt, signed.check(split)
+        return receipt, signed_transactions.check(split)

@@ -13,12 +13,12 @@ from twinledger.ledger import domains
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.transaction import transaction_id
-from twinledger.proofs import signed
-from twinledger.proofs.checks import AGREED, introduced, twin_facts, whole_twin
+from twinledger.proofs import signed_transactions
+from twinledger.proofs.checking.rendering import plural, shown_operation, time_text
+from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.trust import refusing
+from twinledger.proofs.checking.twins import AGREED, introduced, twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
-from twinledger.proofs.proven import Told
-from twinledger.proofs.standing import refusing
-from twinledger.proofs.words import plural, shown_operation, time_text
 from twinledger.twins.history import next_head
 from twinledger.twins.records import Twin
 
@@ -63,7 +63,7 @@ def _checked_transactions(claim: HistoryClaim) -> dict[bytes, tuple[str, ...]]:
     expected = [id_ for id_ in dict.fromkeys(u.transaction for u in claim.updates) if id_ in shown]
     if list(shown) != expected or len(shown) != len(claim.transactions):
         raise LedgerError(Code.PROOF_HISTORY, "its transactions are not those of its updates")
-    return {id_: signed.check(each) for id_, each in shown.items()}
+    return {id_: signed_transactions.check(each) for id_, each in shown.items()}
 
 
 def _shown_updates(

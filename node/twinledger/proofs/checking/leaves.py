@@ -6,8 +6,8 @@ from typing import Any
 
 from twinledger.ledger.canonical import CanonicalValue, decode
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.proofs.checking.rendering import shown_value
 from twinledger.proofs.claims import Disclosed
-from twinledger.proofs.words import shown_value
 from twinledger.twins.tree import RELATIONSHIPS, TwinLeaf
 
 

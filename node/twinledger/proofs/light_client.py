@@ -12,10 +12,10 @@ from twinledger.consortium.witnesses import check_certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
 from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadAnchor, decode_claim
+from twinledger.proofs.checking.recovery import truncated
+from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.trust import Standing, set_of
 from twinledger.proofs.claims import Claim, HeadClaim
-from twinledger.proofs.proven import Told
-from twinledger.proofs.recovered import truncated
-from twinledger.proofs.standing import Standing, set_of
 from twinledger.proofs.verify import check_claim, verify
 
 

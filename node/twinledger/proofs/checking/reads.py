@@ -17,8 +17,13 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
-from twinledger.proofs import leaves
-from twinledger.proofs.checks import AGREED, twin_facts
+from twinledger.proofs.block_paths import place_of
+from twinledger.proofs.checking import leaves
+from twinledger.proofs.checking.rendering import plural, time_text
+from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.transactions import check_outcome
+from twinledger.proofs.checking.trust import included, refusing
+from twinledger.proofs.checking.twins import AGREED, twin_facts
 from twinledger.proofs.claims import (
     BlockClaim,
     PartsClaim,
@@ -28,11 +33,6 @@ from twinledger.proofs.claims import (
     StateClaim,
     TransactionsClaim,
 )
-from twinledger.proofs.proven import Told
-from twinledger.proofs.sides import place_of
-from twinledger.proofs.standing import included, refusing
-from twinledger.proofs.transaction_check import check_outcome
-from twinledger.proofs.words import plural, time_text
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import is_twin_leaf, twin_key
 from twinledger.twins.tree_proof import verify_leaf
