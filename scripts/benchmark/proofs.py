@@ -35,7 +35,7 @@ from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.building.histories import history_claim, transaction_claim
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
 from twinledger.v1 import operation_pb2
@@ -162,7 +162,7 @@ def _measured(chain: Chain, twins: int, times: int) -> list[Row]:
 
 
 def _row(
-    builder: Builder, twins: int, kind: str, claim: Claim, head: Standing | None, times: int
+    builder: Builder, twins: int, kind: str, claim: Claim, head: TrustState | None, times: int
 ) -> Row:
     raw = builder.bundle(claim)
     fixed = len(builder.paths.genesis) + len(builder.certificate)

@@ -81,7 +81,7 @@ async def known(ledger: Ledger) -> Any:
 
 
 async def proven(ledger: Ledger) -> Any:
-    return (await ledger.prove(ask.twin("pump-7", at=2))).proven.told.facts
+    return (await ledger.prove(ask.twin("pump-7", at=2))).proven.claim.facts
 
 
 async def _head(ledger: Ledger) -> Any:

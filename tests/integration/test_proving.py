@@ -74,7 +74,7 @@ def test_a_node_proves_every_kind_of_claim_from_genesis_and_from_a_head(tmp_path
                 standing = trusted.standing if trusted else None
                 assert verify(proof.raw, ledger.chain_id, standing) == proof.proven
         passport = await ledger.prove(proofs.history("pump-7"))
-        updates = passport.proven.told.facts["updates"]
+        updates = passport.proven.claim.facts["updates"]
         assert [each["version"] for each in updates] == list(range(1, 8))
         assert not any(each["pruned"] for each in updates)
 

@@ -9,10 +9,10 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.proofs.bundle import MAX_BYTES
-from twinledger.proofs.checking.recovery import check_kept
+from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.verify import check_kept_head, trusted_head, verify_recovery
+from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verified
 
 _CHAIN_ID_BYTES = 32
@@ -59,11 +59,11 @@ def verify(
     trusted = None if head is None else trusted_head(_read(head))
     raw, ended = _read(file), None if recovery is None else _read(recovery)
     if ended is not None and expected is not None and trusted is None:
-        check_kept_head(raw, ended, expected)
+        check_head_not_truncated(raw, ended, expected)
     proven = verified(raw, expected, trusted)
     if ended is not None:
         opened = verify_recovery(ended, proven.chain_id)
-        check_kept(proven.told.header.height, proven.certificate, opened)
+        check_not_truncated(proven.claim.header.height, proven.certificate, opened)
     if as_json:
         print_json(proven.as_json())
     else:
@@ -103,16 +103,16 @@ def _print(proven: Proven) -> None:
 
 
 def _print_facts(proven: Proven) -> None:
-    twin = proven.told.facts.get("twin", {})
+    twin = proven.claim.facts.get("twin", {})
     rows = [*twin.get("properties", ()), *twin.get("relationships", ())]
-    if leaf := proven.told.facts.get("leaf"):
+    if leaf := proven.claim.facts.get("leaf"):
         rows.append(leaf)
     if rows:
         click.echo("VALUES")
     for row in rows:
         said = f" = {json.dumps(row['value'], ensure_ascii=False)}" if "value" in row else ""
         click.echo(f"  {_printable(row['key'] + said)} (by {', '.join(row['authors'])})")
-    updates = proven.told.facts.get("updates", ())
+    updates = proven.claim.facts.get("updates", ())
     if updates:
         click.echo("UPDATES")
     for update in updates:

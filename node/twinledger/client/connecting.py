@@ -25,7 +25,7 @@ from twinledger.consortium import members
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
 
 _LOOK_SECONDS: Final = 4.0
@@ -250,7 +250,7 @@ class Connecting:
                 # A read would raise it; nobody reads now, and other nodes may show what is right.
                 _logger.warning("a node's head is refused: %s", error.message)
 
-    async def _follow(self, standing: Standing) -> None:
+    async def _follow(self, standing: TrustState) -> None:
         """Trusts the nodes that a certified head commits to, and no others."""
         profile = self._session.profile
         if profile is None or profile.insecure:

@@ -18,7 +18,7 @@ from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.verify import trusted_head, verify
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -136,7 +136,7 @@ def block_transactions(height: int, indexes: Iterable[int] = ()) -> Question:
 class TrustedHead:
     """A head that was verified: proofs may begin at it instead of at genesis."""
 
-    standing: Standing
+    standing: TrustState
 
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> "TrustedHead":

@@ -5,14 +5,16 @@ There is one encoding of a bundle, so nothing can be added to a file without bei
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import Any, Final, NoReturn
+from dataclasses import dataclass, fields, is_dataclass
+from functools import cache
+from types import UnionType
+from typing import Any, Final, NoReturn, TypeVar, cast, get_args, get_origin, get_type_hints
 
-from twinledger.ledger.canonical import decode_first, encode
+from twinledger.ledger.canonical import CanonicalValue, Timestamp, decode_first, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.claims import CLAIMS, Claim
-from twinledger.proofs.fields import read_record, to_value
 
+R = TypeVar("R")
 FIRST_LINE: Final = b"twinledger-proof/v1\n"
 MAX_BYTES: Final = 16 << 20
 _KEYS: Final = {"anchor", "changes", "head", "claim"}
@@ -34,7 +36,7 @@ class HeadAnchor:
 
 
 @dataclass(frozen=True, slots=True)
-class ShownChange:
+class ChangeProof:
     """A block that changed the witness set, certified by a quorum of a set before it.
 
     Attributes:
@@ -53,7 +55,7 @@ class ShownChange:
 
 
 @dataclass(frozen=True, slots=True)
-class ShownRecovery:
+class RecoveryProof:
     """The recovery that opened an epoch, after the quorum of the one before was lost.
 
     Attributes:
@@ -67,7 +69,7 @@ class ShownRecovery:
 
 
 @dataclass(frozen=True, slots=True)
-class ShownHead:
+class HeadProof:
     """The certificate of the head that the claim is proven under, and its consistency path."""
 
     certificate: bytes
@@ -79,14 +81,14 @@ class Bundle:
     """A proof bundle, read but not checked."""
 
     anchor: GenesisAnchor | HeadAnchor
-    changes: tuple[ShownChange | ShownRecovery, ...]
-    head: ShownHead
+    changes: tuple[ChangeProof | RecoveryProof, ...]
+    head: HeadProof
     claim: Claim
 
     def encode(self) -> bytes:
         """The file's bytes."""
         parts = {"anchor": self.anchor, "changes": self.changes, "head": self.head}
-        content = {name: to_value(part) for name, part in parts.items()}
+        content = {name: _to_value(part) for name, part in parts.items()}
         return FIRST_LINE + encode({**content, "claim": _claim_value(self.claim)})
 
     @classmethod
@@ -106,7 +108,7 @@ class Bundle:
         return cls(
             _read_anchor(top["anchor"]),
             _read_changes(top["changes"]),
-            read_record(ShownHead, top["head"]),
+            _read_record(HeadProof, top["head"]),
             _read_claim(_dict(top["claim"])),
         )
 
@@ -139,27 +141,27 @@ def _read_whole(raw: bytes) -> Any:
 
 def _read_anchor(value: Any) -> GenesisAnchor | HeadAnchor:
     if "genesis" in _dict(value):
-        return read_record(GenesisAnchor, value)
-    return read_record(HeadAnchor, value)
+        return _read_record(GenesisAnchor, value)
+    return _read_record(HeadAnchor, value)
 
 
-def _read_changes(value: Any) -> tuple[ShownChange | ShownRecovery, ...]:
+def _read_changes(value: Any) -> tuple[ChangeProof | RecoveryProof, ...]:
     if type(value) is not list:
         _refuse("its changes are no list")
     return tuple([_read_change(_dict(each)) for each in value])
 
 
-def _read_change(value: dict[str, Any]) -> ShownChange | ShownRecovery:
+def _read_change(value: dict[str, Any]) -> ChangeProof | RecoveryProof:
     if "recovery" in value:
-        return read_record(ShownRecovery, value)
-    return read_record(ShownChange, value)
+        return _read_record(RecoveryProof, value)
+    return _read_record(ChangeProof, value)
 
 
 def _read_claim(value: dict[str, Any]) -> Claim:
     kind = value.pop("kind", None)
     if type(kind) is not str or kind not in CLAIMS:
         _refuse("it claims something that this version does not know")
-    return read_record(CLAIMS[kind], value)
+    return _read_record(CLAIMS[kind], value)
 
 
 def _claim_value(claim: Claim) -> dict[str, Any]:
@@ -167,7 +169,7 @@ def _claim_value(claim: Claim) -> dict[str, Any]:
 
 
 def _map(record: Any) -> dict[str, Any]:
-    return _dict(to_value(record))
+    return _dict(_to_value(record))
 
 
 def _dict(value: Any) -> dict[str, Any]:
@@ -178,3 +180,58 @@ def _dict(value: Any) -> dict[str, Any]:
 
 def _refuse(why: str) -> NoReturn:
     raise LedgerError(Code.PROOF_MALFORMED, why)
+
+
+def _to_value(record: Any) -> CanonicalValue:
+    """The canonical value of a record, of a tuple of them, or of a plain value."""
+    if _is_record(type(record)):
+        return {field.name: _to_value(getattr(record, field.name)) for field in fields(record)}
+    if isinstance(record, tuple):
+        return [_to_value(item) for item in record]
+    return cast("CanonicalValue", record)
+
+
+def _read_record(kind: type[R], value: CanonicalValue) -> R:
+    """Reads a record from a decoded canonical value.
+
+    Raises:
+        LedgerError: PROOF_MALFORMED.
+    """
+    return cast("R", _read(kind, value))
+
+
+def _read(kind: Any, value: Any) -> Any:
+    if _is_record(kind):
+        return _read_fields(kind, value)
+    if get_origin(kind) is tuple:
+        (item_kind, _) = get_args(kind)
+        return tuple([_read(item_kind, item) for item in _exactly(list, value)])
+    if isinstance(kind, UnionType):
+        (wanted, _) = get_args(kind)
+        return None if value is None else _read(wanted, value)
+    return _exactly(kind, value)
+
+
+def _is_record(kind: Any) -> bool:
+    return is_dataclass(kind) and kind is not Timestamp
+
+
+def _read_fields(kind: Any, value: Any) -> Any:
+    hints = _hints(kind)
+    found = _exactly(dict, value)
+    if found.keys() != hints.keys():
+        raise LedgerError(Code.PROOF_MALFORMED, f"a {kind.__name__} has other fields")
+    return kind(**{name: _read(hint, found[name]) for name, hint in hints.items()})
+
+
+def _exactly(kind: type[R], value: Any) -> R:
+    """The value, when it is of this very type: True is no number."""
+    if type(value) is not kind:
+        raise LedgerError(Code.PROOF_MALFORMED, f"a value is no {kind.__name__}")
+    return value
+
+
+@cache
+def _hints(kind: Any) -> dict[str, Any]:
+    hints = get_type_hints(kind)
+    return {field.name: hints[field.name] for field in fields(kind)}

@@ -13,7 +13,7 @@ from twinledger.ledger.canonical import Timestamp
 
 
 @dataclass(frozen=True, slots=True)
-class ShownBlock:
+class BlockProof:
     """A block's header, 185 bytes, and its inclusion path in the certified head."""
 
     header: bytes
@@ -21,7 +21,7 @@ class ShownBlock:
 
 
 @dataclass(frozen=True, slots=True)
-class ShownTwin:
+class TwinProof:
     """A twin's record under a block's state root.
 
     Attributes:
@@ -30,13 +30,13 @@ class ShownTwin:
         proof: The state proof of it.
     """
 
-    block: ShownBlock
+    block: BlockProof
     record: bytes
     proof: bytes
 
 
 @dataclass(frozen=True, slots=True)
-class Disclosed:
+class DisclosedLeaf:
     """A leaf of a twin's tree: its key, its salt, and the record that it hashes."""
 
     key: bytes
@@ -45,7 +45,7 @@ class Disclosed:
 
 
 @dataclass(frozen=True, slots=True)
-class ShownUpdate:
+class HistoryItem:
     """One item of a twin's history; its version is its place, from 1.
 
     Attributes:
@@ -62,7 +62,7 @@ class ShownUpdate:
 
 
 @dataclass(frozen=True, slots=True)
-class ShownTransaction:
+class DisclosedTransaction:
     """A signed transaction: the body whose hash is its id, and one signature for each author."""
 
     body: bytes
@@ -74,7 +74,7 @@ class HeadClaim:
     """That this is the certified head, and this the consortium after its newest block."""
 
     kind: ClassVar[str] = "head"
-    block: ShownBlock
+    block: BlockProof
     consortium: bytes
 
 
@@ -84,8 +84,8 @@ class TwinClaim:
 
     kind: ClassVar[str] = "twin"
     id: str
-    twin: ShownTwin
-    leaves: tuple[Disclosed, ...]
+    twin: TwinProof
+    leaves: tuple[DisclosedLeaf, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,9 +102,9 @@ class PropertyClaim:
 
     kind: ClassVar[str] = "property"
     id: str
-    twin: ShownTwin
+    twin: TwinProof
     key: bytes
-    leaf: Disclosed | None
+    leaf: DisclosedLeaf | None
     proof: bytes
 
 
@@ -114,7 +114,7 @@ class AbsentClaim:
 
     kind: ClassVar[str] = "absent"
     id: str
-    block: ShownBlock
+    block: BlockProof
     proof: bytes
 
 
@@ -133,10 +133,10 @@ class HistoryClaim:
 
     kind: ClassVar[str] = "history"
     id: str
-    twin: ShownTwin
-    leaves: tuple[Disclosed, ...]
-    updates: tuple[ShownUpdate, ...]
-    transactions: tuple[ShownTransaction, ...]
+    twin: TwinProof
+    leaves: tuple[DisclosedLeaf, ...]
+    updates: tuple[HistoryItem, ...]
+    transactions: tuple[DisclosedTransaction, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,8 +145,8 @@ class SilenceClaim:
 
     kind: ClassVar[str] = "silence"
     id: str
-    first: ShownTwin
-    last: ShownTwin
+    first: TwinProof
+    last: TwinProof
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +163,7 @@ class TransactionClaim:
     """
 
     kind: ClassVar[str] = "transaction"
-    block: ShownBlock
+    block: BlockProof
     transaction: bytes
     transaction_path: bytes
     receipt: bytes
@@ -182,13 +182,13 @@ class BlockClaim:
     """
 
     kind: ClassVar[str] = "block"
-    block: ShownBlock
+    block: BlockProof
     transactions: tuple[bytes, ...]
     receipts: tuple[bytes, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class ShownValue:
+class ValueProof:
     """What a key of the state has; None says that it has nothing. Either with its proof."""
 
     key: bytes
@@ -201,26 +201,26 @@ class StateClaim:
     """That keys of the state had these values after a block, or none; keys ascending."""
 
     kind: ClassVar[str] = "state"
-    block: ShownBlock
-    values: tuple[ShownValue, ...]
+    block: BlockProof
+    values: tuple[ValueProof, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class ShownLeaf:
+class LeafProof:
     """A leaf of a twin's tree, and the proof of it under the twin's property root."""
 
-    leaf: Disclosed
+    leaf: DisclosedLeaf
     proof: bytes
 
 
 @dataclass(frozen=True, slots=True)
-class ShownPart:
+class PartProof:
     """A twin's record under a state root, and some leaves of its tree, keys ascending."""
 
     id: str
     record: bytes
     proof: bytes
-    leaves: tuple[ShownLeaf, ...]
+    leaves: tuple[LeafProof, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,12 +228,12 @@ class PartsClaim:
     """That twins had these records after a block, and these leaves among others; ids ascending."""
 
     kind: ClassVar[str] = "parts"
-    block: ShownBlock
-    twins: tuple[ShownPart, ...]
+    block: BlockProof
+    twins: tuple[PartProof, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class ShownOutcome:
+class OutcomeProof:
     """A transaction and its receipt in their block's trees; fields as in TransactionClaim."""
 
     transaction: bytes
@@ -244,11 +244,11 @@ class ShownOutcome:
 
 
 @dataclass(frozen=True, slots=True)
-class ShownOutcomes:
+class BlockOutcomes:
     """Some transactions of a block, in their order there; none shows the block alone."""
 
-    block: ShownBlock
-    transactions: tuple[ShownOutcome, ...]
+    block: BlockProof
+    transactions: tuple[OutcomeProof, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,7 +256,7 @@ class TransactionsClaim:
     """That blocks hold these transactions, and what became of each; heights ascending."""
 
     kind: ClassVar[str] = "transactions"
-    blocks: tuple[ShownOutcomes, ...]
+    blocks: tuple[BlockOutcomes, ...]
 
 
 Claim = (

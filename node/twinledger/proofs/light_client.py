@@ -13,13 +13,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
 from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadAnchor, decode_claim
 from twinledger.proofs.checking.recovery import truncated
-from twinledger.proofs.checking.result import Told
-from twinledger.proofs.checking.trust import Standing, set_of
+from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.trust import TrustState, set_of
 from twinledger.proofs.claims import Claim, HeadClaim
 from twinledger.proofs.verify import check_claim, verify
 
 
-def follow(raw: bytes, chain_id: bytes, standing: Standing | None) -> Standing:
+def follow(raw: bytes, chain_id: bytes, standing: TrustState | None) -> TrustState:
     """Where a client stands after a node has proven its newest head.
 
     Args:
@@ -45,7 +45,7 @@ def follow(raw: bytes, chain_id: bytes, standing: Standing | None) -> Standing:
     return moved
 
 
-def claimed(raw: bytes, standing: Standing) -> tuple[Claim, Told]:
+def check_bare_claim(raw: bytes, standing: TrustState) -> tuple[Claim, CheckedClaim]:
     """A claim that came alone, and what it proves under the head where a client stands.
 
     Raises:
@@ -57,7 +57,7 @@ def claimed(raw: bytes, standing: Standing) -> tuple[Claim, Told]:
     return claim, check_claim(claim, standing.head)
 
 
-def truncation(raw: bytes, standing: Standing) -> LedgerError | None:
+def truncation(raw: bytes, standing: TrustState) -> LedgerError | None:
     """PROOF_TRUNCATED, when a recovery cut off the head where a client stands; None when none did.
 
     Args:
@@ -77,7 +77,7 @@ def truncation(raw: bytes, standing: Standing) -> LedgerError | None:
     return None
 
 
-def _refuse_other_ways(bundle: Bundle, standing: Standing, known: Checkpoint) -> None:
+def _refuse_other_ways(bundle: Bundle, standing: TrustState, known: Checkpoint) -> None:
     head = _head_of(bundle)
     match bundle.anchor:
         case GenesisAnchor():
@@ -98,7 +98,7 @@ def _refuse_other_ways(bundle: Bundle, standing: Standing, known: Checkpoint) ->
         raise LedgerError(Code.HEAD_CONFLICT, f"two certified heads of size {head.size}")
 
 
-def _check_certified(certificate: bytes, standing: Standing) -> None:
+def _check_certified(certificate: bytes, standing: TrustState) -> None:
     """Checks a head of the known size."""
     # Where its newest block changed the witnesses, those before the change certify it.
     try:

@@ -9,21 +9,21 @@ from __future__ import annotations
 from twinledger.ledger import domains, keys
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.wire import read_message
-from twinledger.proofs.claims import ShownTransaction
+from twinledger.proofs.claims import DisclosedTransaction
 from twinledger.v1 import transaction_pb2
 
 
-def split(raw: bytes) -> ShownTransaction:
+def split(raw: bytes) -> DisclosedTransaction:
     """Body and signatures of a serialized SignedTransaction.
 
     Raises:
         LedgerError: MALFORMED.
     """
     message = read_message(transaction_pb2.SignedTransaction, raw)
-    return ShownTransaction(message.body, tuple(message.signatures))
+    return DisclosedTransaction(message.body, tuple(message.signatures))
 
 
-def authors(shown: ShownTransaction) -> tuple[str, ...]:
+def authors(shown: DisclosedTransaction) -> tuple[str, ...]:
     """Who must have signed.
 
     Raises:
@@ -33,7 +33,7 @@ def authors(shown: ShownTransaction) -> tuple[str, ...]:
     return tuple(author.identity for author in body.authors)
 
 
-def check(shown: ShownTransaction) -> tuple[str, ...]:
+def check(shown: DisclosedTransaction) -> tuple[str, ...]:
     """Checks the signature of every author and returns their names.
 
     Raises:

@@ -17,10 +17,10 @@ from twinledger.ledger.heads.endorsement import later_part
 from twinledger.ledger.heads.note import NoteLine, SignedNote, encode_note
 from twinledger.proofs.bundle import (
     Bundle,
+    ChangeProof,
     GenesisAnchor,
     HeadAnchor,
-    ShownChange,
-    ShownRecovery,
+    RecoveryProof,
 )
 from twinledger.proofs.checking import recovery as recovered
 from twinledger.proofs.checking.history import check_history
@@ -30,10 +30,10 @@ from twinledger.proofs.checking.reads import (
     check_state,
     check_transactions,
 )
-from twinledger.proofs.checking.result import Proven, Told
+from twinledger.proofs.checking.result import CheckedClaim, Proven
 from twinledger.proofs.checking.transactions import check_transaction
 from twinledger.proofs.checking.trust import (
-    Standing,
+    TrustState,
     after_change,
     at_genesis,
     certified_last,
@@ -49,7 +49,7 @@ from twinledger.proofs.checking.twins import (
 )
 from twinledger.proofs.claims import Claim, HeadClaim
 
-_CHECKS: Final[dict[str, Callable[[Any, Checkpoint], Told]]] = {
+_CHECKS: Final[dict[str, Callable[[Any, Checkpoint], CheckedClaim]]] = {
     "head": check_head,
     "twin": check_twin,
     "property": check_property,
@@ -65,7 +65,7 @@ _CHECKS: Final[dict[str, Callable[[Any, Checkpoint], Told]]] = {
 _ORIGIN: Final = re.compile(r"twinledger/([0-9a-f]{64})(?:/epoch-[0-9]+)?")
 
 
-def verify(raw: bytes, chain_id: bytes | None = None, trusted: Standing | None = None) -> Proven:
+def verify(raw: bytes, chain_id: bytes | None = None, trusted: TrustState | None = None) -> Proven:
     """Verifies a proof bundle.
 
     Args:
@@ -88,7 +88,7 @@ def verify(raw: bytes, chain_id: bytes | None = None, trusted: Standing | None =
     return proven
 
 
-def trusted_head(raw: bytes) -> Standing:
+def trusted_head(raw: bytes) -> TrustState:
     """Where a verifier stands that trusts the head in a file: a bundle of a head, verified before.
 
     Only what needs no trust is checked again: a bundle that began at another head cannot be
@@ -107,7 +107,7 @@ def trusted_head(raw: bytes) -> Standing:
     return _taken_on_trust(bundle, bundle.claim)
 
 
-def _taken_on_trust(bundle: Bundle, claim: HeadClaim) -> Standing:
+def _taken_on_trust(bundle: Bundle, claim: HeadClaim) -> TrustState:
     try:
         note = SignedNote.parse(bundle.head.certificate)
         head = Checkpoint.decode(note.text)
@@ -118,10 +118,10 @@ def _taken_on_trust(bundle: Bundle, claim: HeadClaim) -> Standing:
     chain = _ORIGIN.fullmatch(head.origin)
     if chain is None or head.origin != origin_of(bytes.fromhex(chain[1]), consortium.epoch):
         raise LedgerError(Code.CERTIFICATE_INVALID, "its origin is none of a ledger's")
-    return Standing(bytes.fromhex(chain[1]), head, consortium)
+    return TrustState(bytes.fromhex(chain[1]), head, consortium)
 
 
-def check_claim(claim: Claim, head: Checkpoint) -> Told:
+def check_claim(claim: Claim, head: Checkpoint) -> CheckedClaim:
     """What a claim proves to whoever trusts the head that it is proven under.
 
     Raises:
@@ -130,7 +130,7 @@ def check_claim(claim: Claim, head: Checkpoint) -> Told:
     return _CHECKS[claim.kind](claim, head)
 
 
-def _start(bundle: Bundle, chain_id: bytes | None, trusted: Standing | None) -> Standing:
+def _start(bundle: Bundle, chain_id: bytes | None, trusted: TrustState | None) -> TrustState:
     anchor = bundle.anchor
     if isinstance(anchor, GenesisAnchor):
         if trusted is not None:
@@ -143,7 +143,9 @@ def _start(bundle: Bundle, chain_id: bytes | None, trusted: Standing | None) -> 
     return _at_trusted(anchor, chain_id, trusted)
 
 
-def _at_trusted(anchor: HeadAnchor, chain_id: bytes | None, trusted: Standing | None) -> Standing:
+def _at_trusted(
+    anchor: HeadAnchor, chain_id: bytes | None, trusted: TrustState | None
+) -> TrustState:
     if trusted is None or trusted.head is None:
         detail = f"it begins at a head of size {anchor.size}, which you must have verified before"
         raise LedgerError(Code.PROOF_NOT_ANCHORED, detail)
@@ -156,7 +158,7 @@ def _at_trusted(anchor: HeadAnchor, chain_id: bytes | None, trusted: Standing | 
     return trusted
 
 
-def _checked(bundle: Bundle, standing: Standing) -> Proven:
+def _checked(bundle: Bundle, standing: TrustState) -> Proven:
     for change in bundle.changes:
         standing = _after(standing, change)
     certificate = certified_last(standing, bundle.head, changed=bool(bundle.changes))
@@ -179,13 +181,13 @@ def _checked(bundle: Bundle, standing: Standing) -> Proven:
     )
 
 
-def _after(standing: Standing, change: ShownChange | ShownRecovery) -> Standing:
-    if isinstance(change, ShownRecovery):
+def _after(standing: TrustState, change: ChangeProof | RecoveryProof) -> TrustState:
+    if isinstance(change, RecoveryProof):
         return recovered.after_recovery(standing, change, head_from_genesis)
     return after_change(standing, change)
 
 
-def head_from_genesis(raw: bytes, chain_id: bytes) -> Standing:
+def head_from_genesis(raw: bytes, chain_id: bytes) -> TrustState:
     """Where a verifier stands that has verified the bundle of a head.
 
     Raises:
@@ -197,7 +199,7 @@ def head_from_genesis(raw: bytes, chain_id: bytes) -> Standing:
     return trusted
 
 
-def at_fork(recovery: RecoveryFile) -> Standing:
+def at_fork(recovery: RecoveryFile) -> TrustState:
     """Where a verifier stands that has verified, from genesis, the head a recovery goes on from.
 
     Raises:
@@ -206,7 +208,7 @@ def at_fork(recovery: RecoveryFile) -> Standing:
     return recovered.at_fork(recovery, head_from_genesis)
 
 
-def verify_recovery(raw: bytes, chain_id: bytes) -> Standing:
+def verify_recovery(raw: bytes, chain_id: bytes) -> TrustState:
     """Where a verifier stands that has verified a complete recovery file.
 
     Raises:
@@ -215,14 +217,14 @@ def verify_recovery(raw: bytes, chain_id: bytes) -> Standing:
     return recovered.opened_by(raw, chain_id, head_from_genesis)
 
 
-def check_kept_head(raw: bytes, recovery: bytes, chain_id: bytes) -> None:
+def check_head_not_truncated(raw: bytes, recovery: bytes, chain_id: bytes) -> None:
     """Refuses the bundle of a head that a recovery cut off, also when it begins at another head.
 
     As a client keeps the newest one that it followed to: what it began at need not be known, for
     the recovery brings the witnesses of its fork, and they certified more than that.
 
     Args:
-        raw: The bundle. Of what begins at genesis or is no head, `verify` and `check_kept` tell.
+        raw: The bundle. It is ignored if it begins at genesis or does not prove a head.
         recovery: The recovery file.
         chain_id: The chain, 32 bytes.
 
@@ -237,13 +239,13 @@ def check_kept_head(raw: bytes, recovery: bytes, chain_id: bytes) -> None:
         return
     at = at_fork(opened.recovery)
     witnesses = set_of(at.consortium)
-    changes = [each.certificate for each in bundle.changes if isinstance(each, ShownChange)]
+    changes = [each.certificate for each in bundle.changes if isinstance(each, ChangeProof)]
     for shown in (*changes, bundle.head.certificate):
         try:
             certificate = check_certificate(_for_later(shown, witnesses), witnesses, at.origin)
         except LedgerError:
             continue  # by others: it says nothing of the fork
-        recovered.check_kept(certificate.checkpoint.height, certificate, opened)
+        recovered.check_not_truncated(certificate.checkpoint.height, certificate, opened)
 
 
 def _for_later(certificate: bytes, witnesses: WitnessSet) -> bytes:
@@ -266,7 +268,9 @@ def _for_later(certificate: bytes, witnesses: WitnessSet) -> bytes:
     return encode_note(note.text, lines)
 
 
-def _moved_on(standing: Standing, claim: HeadClaim, told: Told, head: Checkpoint) -> Standing:
+def _moved_on(
+    standing: TrustState, claim: HeadClaim, told: CheckedClaim, head: Checkpoint
+) -> TrustState:
     """Where a verifier stands that has verified a head."""
     consortium = read_consortium(told.header, claim.consortium)
     # The newest block itself may have changed the set; the one before it certified that.

@@ -117,4 +117,4 @@ async def test_a_proof_from_a_trusted_head_above_the_fork_names_the_truncation_t
         with refused(Code.PROOF_TRUNCATED, SIGNED):
             await ledger.prove(proofs.twin("tank-1"), trusted=trusted)
         # Without that head nothing was promised to this client.
-        assert (await ledger.prove(proofs.twin("tank-1"))).proven.told.header.height == 9
+        assert (await ledger.prove(proofs.twin("tank-1"))).proven.claim.header.height == 9

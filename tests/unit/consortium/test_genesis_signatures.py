@@ -4,8 +4,7 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, member, signer, two_members
 from tests.unit.ledger.refusals import refused
-from twinledger.consortium.files import genesis_draft
-from twinledger.consortium.files.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.files.signed_file import SignedFile
 from twinledger.consortium.rules import Rules
@@ -92,23 +91,23 @@ def join(name: str, port: int) -> JoinFile:
 
 
 def test_a_file_grows_by_join_files_until_somebody_signs():
-    raw = genesis_draft.begin("n", 5, Limits(max_operations=7), Rules(remove_member_percent=66))
+    raw = begin_draft("n", 5, Limits(max_operations=7), Rules(remove_member_percent=66))
     for name, port in (("utility", 7000), ("maker", 7100)):
-        raw = genesis_draft.add(raw, join(name, port))
+        raw = add_member(raw, join(name, port))
     found = Genesis.parse(raw)
     assert found.members == two_members().members
     assert (found.name, found.time_us, found.limits.max_operations) == ("n", 5, 7)
     assert found.consortium.rules.remove_member_percent == 66
     with refused(Code.GENESIS_SEALED, "utility/admin"):
-        genesis_draft.add(found.signed_by(UTILITY).raw, join("third", 7200))
+        add_member(found.signed_by(UTILITY).raw, join("third", 7200))
 
 
 def test_a_draft_takes_nobody_twice_and_no_bad_name():
-    raw = genesis_draft.add(genesis_draft.begin("n", 5), join("maker", 7100))
+    raw = add_member(begin_draft("n", 5), join("maker", 7100))
     with refused(Code.GENESIS_DOUBLED, "maker"):
-        genesis_draft.add(raw, join("maker", 7200))
+        add_member(raw, join("maker", 7200))
     with refused(Code.GENESIS_INVALID, "name is not"):
-        genesis_draft.begin("", 5)
+        begin_draft("", 5)
 
 
 def test_a_signed_file_comes_back_byte_for_byte():

@@ -15,7 +15,7 @@ from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.opening import configuration_of
 from twinledger.ledger.canonical import decode
-from twinledger.proofs.bundle import Bundle, ShownRecovery
+from twinledger.proofs.bundle import Bundle, RecoveryProof
 
 
 def bundles() -> dict[str, Any]:
@@ -43,7 +43,7 @@ def recovery() -> dict[str, Any]:
     (file,) = [
         each.recovery
         for each in Bundle.decode(found.builder().bundle(found.builder().head_claim())).changes
-        if isinstance(each, ShownRecovery)
+        if isinstance(each, RecoveryProof)
     ]
     read = RecoveryFile.parse(file)
     height = read.fork.height

@@ -17,7 +17,7 @@ from twinledger.proofs.building.reads import (
     state_claim,
     updates_claim,
 )
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
 
@@ -35,7 +35,7 @@ class Case:
     name: str
     raw: bytes
     chain_id: bytes | None
-    trusted: Standing | None
+    trusted: TrustState | None
     head: bytes | None
     recovered: bool = False
 

@@ -21,7 +21,7 @@ from twinledger.proofs.building.reads import (
 )
 from twinledger.proofs.bundle import encode_claim
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.light_client import claimed, follow
+from twinledger.proofs.light_client import check_bare_claim, follow
 from twinledger.proofs.verify import verify
 
 TWINS = [TwinId(f"twin-{number}") for number in range(4)]
@@ -72,11 +72,11 @@ def test_what_verifies_is_what_was_done(script: list[Step], data: st.DataObject)
         return
     with refused(Code.TWIN_EXISTS):
         builder.absent_claim(twin, height)
-    whole = verify(builder.bundle(builder.twin_claim(twin, height)), chain_id).told.facts["twin"]
+    whole = verify(builder.bundle(builder.twin_claim(twin, height)), chain_id).claim.facts["twin"]
     assert whole["version"] == len(done)
     assert [leaf["value"] for leaf in whole["properties"]] == [float(done[-1][1])]
     passport = verify(builder.bundle(history_claim(builder, twin, height)), chain_id)
-    assert [each["height"] for each in passport.told.facts["updates"]] == [h for h, _ in done]
+    assert [each["height"] for each in passport.claim.facts["updates"]] == [h for h, _ in done]
     first = data.draw(st.integers(done[0][0], height))
     if first < height and model.upto(twin, first) == done:
         verify(builder.bundle(builder.silence_claim(twin, first, height)), chain_id)
@@ -88,9 +88,9 @@ def test_what_verifies_is_what_was_done(script: list[Step], data: st.DataObject)
 def proven(world: World, claim: Claim) -> dict[str, Any]:
     """What a claim tells in a bundle, which must be what it tells under a head that is known."""
     builder, chain_id = world.builder(), world.genesis.chain_id
-    told = verify(builder.bundle(claim), chain_id).told
+    told = verify(builder.bundle(claim), chain_id).claim
     known = follow(builder.bundle(builder.head_claim()), chain_id, None)
-    assert claimed(encode_claim(claim), known) == (claim, told)
+    assert check_bare_claim(encode_claim(claim), known) == (claim, told)
     return told.facts
 
 

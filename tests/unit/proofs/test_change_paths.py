@@ -16,8 +16,8 @@ from twinledger.ledger.heads.endorsement import Endorsement
 from twinledger.ledger.heads.note import SignedNote
 from twinledger.ledger.trees.history_proof import encode_way
 from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.proofs.bundle import Bundle, ShownChange
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.bundle import Bundle, ChangeProof
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.light_client import follow
 from twinledger.proofs.verify import verify
 
@@ -31,8 +31,8 @@ def proof(world: World, size: int = 0, *, since: int = 0) -> bytes:
 SIX = [*NAMES, "sensors", "water"]
 
 
-def changes(raw: bytes) -> tuple[ShownChange, ...]:
-    return tuple(each for each in Bundle.decode(raw).changes if isinstance(each, ShownChange))
+def changes(raw: bytes) -> tuple[ChangeProof, ...]:
+    return tuple(each for each in Bundle.decode(raw).changes if isinstance(each, ChangeProof))
 
 
 def check(world: World, raw: bytes, head: bytes | None = None) -> None:
@@ -394,7 +394,7 @@ def test_from_every_trusted_head_every_later_one_is_proven(script: list[Step], d
     chain_id = world.genesis.chain_id
     size = data.draw(st.integers(1, world.size))
     check(world, proof(world, size))
-    known: Standing | None = None
+    known: TrustState | None = None
     for later in sorted(data.draw(st.sets(st.integers(1, size), max_size=3)) | {size}):
         if known is not None:
             check(world, proof(world, later, since=known.size), proof(world, known.size))

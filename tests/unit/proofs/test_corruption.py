@@ -18,15 +18,15 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import (
     AbsentClaim,
     BlockClaim,
+    BlockOutcomes,
     Claim,
+    LeafProof,
     PartsClaim,
     PropertyClaim,
-    ShownLeaf,
-    ShownOutcomes,
     StateClaim,
     TransactionsClaim,
 )
@@ -67,7 +67,7 @@ def reference() -> ModuleType:
 REFERENCE = reference()
 
 
-def verdict(raw: bytes, chain_id: bytes | None, trusted: Standing | None) -> str:
+def verdict(raw: bytes, chain_id: bytes | None, trusted: TrustState | None) -> str:
     try:
         verify(raw, chain_id, trusted)
     except LedgerError as error:
@@ -146,11 +146,11 @@ def is_true_in_part(claim: Claim, found: World) -> bool:
             return False
 
 
-def leaf_of(shown: ShownLeaf) -> TwinLeaf:
+def leaf_of(shown: LeafProof) -> TwinLeaf:
     return TwinLeaf(shown.leaf.key, shown.leaf.salt, shown.leaf.record)
 
 
-def holds(found: World, shown: ShownOutcomes) -> bool:
+def holds(found: World, shown: BlockOutcomes) -> bool:
     block = found.blocks[BlockHeader.decode(shown.block.header).height]
     pairs = list(zip(block.transactions, block.receipts, strict=True))
     return all((each.transaction, each.receipt) in pairs for each in shown.transactions)

@@ -14,8 +14,8 @@ from tests.unit.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import Bundle, HeadAnchor, encode_claim
-from twinledger.proofs.checking.trust import Standing
-from twinledger.proofs.light_client import claimed, follow
+from twinledger.proofs.checking.trust import TrustState
+from twinledger.proofs.light_client import check_bare_claim, follow
 
 TANK = TwinId("tank-1")
 
@@ -35,11 +35,11 @@ def head(world: World, size: int = 0, *, since: int = 0, without: tuple[str, ...
     return builder.bundle(builder.head_claim(), since)
 
 
-def standing(world: World, size: int = 0) -> Standing:
+def standing(world: World, size: int = 0) -> TrustState:
     return follow(head(world, size), world.genesis.chain_id, None)
 
 
-def follows(world: World, raw: bytes, known: Standing | None) -> Standing:
+def follows(world: World, raw: bytes, known: TrustState | None) -> TrustState:
     return follow(raw, world.genesis.chain_id, known)
 
 
@@ -56,7 +56,7 @@ def other_since(size: int, blocks: int) -> World:
     return world
 
 
-def begun_at(raw: bytes, known: Standing) -> bytes:
+def begun_at(raw: bytes, known: TrustState) -> bytes:
     """The same file, with the word that it begins at the head that is known."""
     assert known.head is not None
     anchor = HeadAnchor(known.head.size, known.head.root)
@@ -90,7 +90,7 @@ def test_the_same_head_by_another_quorum_changes_nothing():
     ],
 )
 @pytest.mark.parametrize("size", [1, 4, 8, 9])
-def test_an_older_certified_head_is_a_rollback(told: Callable[[Standing, int], bytes], size: int):
+def test_an_older_certified_head_is_a_rollback(told: Callable[[TrustState, int], bytes], size: int):
     known = standing(grown())
     with refused(Code.HEAD_ROLLED_BACK, "known size 10"):
         follows(grown(), told(known, size), known)
@@ -141,26 +141,26 @@ def test_a_larger_head_of_another_history_is_a_conflict():
 
 def test_a_claim_proven_under_an_older_head_holds_under_no_newer_one():
     claim = encode_claim(grown().builder(8).twin_claim(TANK))
-    assert claimed(claim, standing(grown(), 8))[1].header.height == 7
+    assert check_bare_claim(claim, standing(grown(), 8))[1].header.height == 7
     with refused(Code.PROOF_INCLUSION):
-        claimed(claim, standing(grown()))
+        check_bare_claim(claim, standing(grown()))
 
 
 def test_an_old_claim_proven_under_the_newest_head_says_its_height():
     claim = encode_claim(grown().builder().twin_claim(TANK, 7))
-    assert claimed(claim, standing(grown()))[1].header.height == 7
+    assert check_bare_claim(claim, standing(grown()))[1].header.height == 7
 
 
 def test_a_claim_of_another_history_is_refused():
     claim = encode_claim(other_since(8, 2).builder().twin_claim(TANK))
     with refused(Code.PROOF_INCLUSION):
-        claimed(claim, standing(grown()))
+        check_bare_claim(claim, standing(grown()))
 
 
 def test_nothing_is_proven_to_whoever_knows_no_head():
     known = replace(standing(grown()), head=None)
     with refused(Code.PROOF_NOT_ANCHORED):
-        claimed(encode_claim(grown().builder().twin_claim(TANK)), known)
+        check_bare_claim(encode_claim(grown().builder().twin_claim(TANK)), known)
 
 
 def test_a_claim_is_no_head():

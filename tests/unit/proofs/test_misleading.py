@@ -17,7 +17,7 @@ from twinledger.ledger.wire import read_message
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import BlockTrees, transaction_claim
 from twinledger.proofs.building.reads import block_claim, block_transactions_claim, state_claim
-from twinledger.proofs.claims import Claim, ShownOutcome, TransactionClaim
+from twinledger.proofs.claims import Claim, OutcomeProof, TransactionClaim
 from twinledger.proofs.verify import verify
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
@@ -38,7 +38,7 @@ def sentences(claim: Claim) -> str:
 def shown(builder: Builder, height: int, index: int) -> TransactionClaim:
     """The claim that somebody would make of any transaction of a block."""
     outcome = BlockTrees(builder, height).outcome(index)
-    fields = {name: getattr(outcome, name) for name in ShownOutcome.__slots__}
+    fields = {name: getattr(outcome, name) for name in OutcomeProof.__slots__}
     return TransactionClaim(builder.block(height), **fields)
 
 
@@ -67,7 +67,7 @@ def test_a_spoilt_copy_is_no_outcome_of_the_transaction(kind: int, first: bool):
     assert claim == shown(builder, height, 1 - at)
     assert verdicts(found, claim) == ("PROVEN", "PROVEN")
     of_block = verify(builder.bundle(block_claim(builder, height)), found.genesis.chain_id)
-    outcomes = [each["outcome"] for each in of_block.told.facts["transactions"]]
+    outcomes = [each["outcome"] for each in of_block.claim.facts["transactions"]]
     assert outcomes == (["NOT_CONSUMED", "COMMITTED"] if first else ["COMMITTED", "NOT_CONSUMED"])
     some = block_transactions_claim(builder, height, [1 - at], everything)
     (proven,) = transactions_of(some).values()
@@ -116,7 +116,7 @@ def test_keys_of_the_state_are_told_whole_and_never_become_one():
     same = b"identity/" + LONG.encode()
     keys = sorted([same + b"/a", same + b"/b", b"\\xff", b"\xff", b"x' y", b"x\\x27 y"])
     proven = verify(world().builder().bundle(state_claim(world().builder(), keys)), CHAIN_ID)
-    assert len(proven.told.facts["values"]) == len(keys) == len(set(proven.sentences))
+    assert len(proven.claim.facts["values"]) == len(keys) == len(set(proven.sentences))
     assert any(f"'identity/{LONG}/a'" in each for each in proven.sentences)
 
 

@@ -17,9 +17,9 @@ from tests.unit.proofs.test_corruption import reference_verdict, verdict
 from tests.unit.proofs.world import World
 from twinledger.ledger.errors import Code
 from twinledger.proofs.building.histories import transaction_claim
-from twinledger.proofs.bundle import Bundle, HeadAnchor, ShownRecovery
-from twinledger.proofs.checking.recovery import check_kept
-from twinledger.proofs.verify import check_kept_head, verify, verify_recovery
+from twinledger.proofs.bundle import Bundle, HeadAnchor, RecoveryProof
+from twinledger.proofs.checking.recovery import check_not_truncated
+from twinledger.proofs.verify import check_head_not_truncated, verify, verify_recovery
 
 CHAIN = world().genesis.chain_id
 
@@ -28,7 +28,7 @@ def recovery_of(found) -> bytes:
     (shown,) = [
         change
         for change in Bundle.decode(found.builder().bundle(found.builder().head_claim())).changes
-        if isinstance(change, ShownRecovery)
+        if isinstance(change, RecoveryProof)
     ]
     return shown.recovery
 
@@ -50,7 +50,7 @@ def test_a_head_of_the_new_epoch_leads_on_within_it():
     assert trusted is not None
     builder = found.builder()
     raw = builder.bundle(builder.twin_claim(TANK), 8)
-    assert verify(raw, None, trusted).told.header.height == 9
+    assert verify(raw, None, trusted).claim.header.height == 9
 
 
 def test_an_old_receipt_verifies_as_before_and_was_not_cut_off():
@@ -58,7 +58,7 @@ def test_an_old_receipt_verifies_as_before_and_was_not_cut_off():
     builder = found.builder(7)
     proven = verify(builder.bundle(transaction_claim(builder, transaction_id(found, 1))), CHAIN)
     opened = verify_recovery(recovery_of(recovered_world()), CHAIN)
-    check_kept(proven.told.header.height, proven.certificate, opened)
+    check_not_truncated(proven.claim.header.height, proven.certificate, opened)
 
 
 def test_a_certified_receipt_beyond_the_fork_convicts_who_signed_the_recovery():
@@ -67,12 +67,12 @@ def test_a_certified_receipt_beyond_the_fork_convicts_who_signed_the_recovery():
     proven = verify(builder.bundle(transaction_claim(builder, transaction_id(found, 7))), CHAIN)
     opened = verify_recovery(recovery_of(recovered_world()), CHAIN)
     with refused(Code.PROOF_TRUNCATED, "height 7 was certified") as _:
-        check_kept(proven.told.header.height, proven.certificate, opened)
+        check_not_truncated(proven.claim.header.height, proven.certificate, opened)
     with refused(Code.PROOF_TRUNCATED, "witnesses of maker/admin, plant/admin, regulator/admin"):
-        check_kept(proven.told.header.height, proven.certificate, opened)
+        check_not_truncated(proven.claim.header.height, proven.certificate, opened)
     builder = recovered_world().builder()
     later = verify(builder.bundle(builder.twin_claim(TANK)), CHAIN)
-    check_kept(later.told.header.height, later.certificate, opened)
+    check_not_truncated(later.claim.header.height, later.certificate, opened)
 
 
 def test_who_trusts_a_head_beyond_the_fork_is_told_that_it_was_cut_off():
@@ -96,10 +96,12 @@ def test_a_head_that_a_client_kept_convicts_whatever_it_began_at(size: int, sinc
     raw = builder.bundle(builder.head_claim(), since)
     file = recovery_of(recovered_world())
     if since == 12:
-        check_kept_head(raw, file, CHAIN)  # nothing in it was certified by those of the fork
+        check_head_not_truncated(
+            raw, file, CHAIN
+        )  # nothing in it was certified by those of the fork
         return
     with refused(Code.PROOF_TRUNCATED, "was certified, and the recovery into epoch 1 goes on from"):
-        check_kept_head(raw, file, CHAIN)
+        check_head_not_truncated(raw, file, CHAIN)
 
 
 def test_a_kept_head_convicts_though_keys_changed_before_and_after_the_fork():
@@ -115,7 +117,7 @@ def test_a_kept_head_convicts_though_keys_changed_before_and_after_the_fork():
     cut_off.append()
     builder = cut_off.builder()
     with refused(Code.PROOF_TRUNCATED, "was certified, and the recovery into epoch 1 goes on from"):
-        check_kept_head(builder.bundle(builder.head_claim(), 2), file, chain_id)
+        check_head_not_truncated(builder.bundle(builder.head_claim(), 2), file, chain_id)
 
 
 def test_a_kept_head_convicts_though_a_member_came_after_the_fork():
@@ -129,23 +131,25 @@ def test_a_kept_head_convicts_though_a_member_came_after_the_fork():
     cut_off.append()
     builder = cut_off.builder()
     with refused(Code.PROOF_TRUNCATED, "was certified, and the recovery into epoch 1 goes on from"):
-        check_kept_head(builder.bundle(builder.head_claim(), began), file, chain_id)
+        check_head_not_truncated(builder.bundle(builder.head_claim(), began), file, chain_id)
 
 
 def test_a_head_that_was_not_cut_off_convicts_nobody():
     file = recovery_of(recovered_world())
     for found, size in ((world(), 7), (recovered_world(), 9)):
         builder = found.builder(size)
-        check_kept_head(builder.bundle(builder.head_claim(), 4), file, CHAIN)
+        check_head_not_truncated(builder.bundle(builder.head_claim(), 4), file, CHAIN)
     builder = world().builder()
-    check_kept_head(builder.bundle(builder.twin_claim(TANK), 4), file, CHAIN)  # it is no head
+    check_head_not_truncated(
+        builder.bundle(builder.twin_claim(TANK), 4), file, CHAIN
+    )  # it is no head
     raw = builder.bundle(builder.head_claim(), 4)
     bundle = Bundle.decode(raw)
     shorn = bundle.head.certificate.split(b"\n")[:5]
     forged = replace(
         bundle, changes=(), head=replace(bundle.head, certificate=b"\n".join([*shorn, b""]))
     )
-    check_kept_head(forged.encode(), file, CHAIN)
+    check_head_not_truncated(forged.encode(), file, CHAIN)
 
 
 @pytest.mark.parametrize("by", [["maker", "plant"], ["maker", "plant", "regulator", "utility"]])

@@ -26,7 +26,7 @@ from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.proofs.block_paths import check_leaf, sides_of
 from twinledger.proofs.building.histories import history_claim, transaction_claim
 from twinledger.proofs.building.reads import state_claim
-from twinledger.proofs.bundle import Bundle, GenesisAnchor, ShownChange
+from twinledger.proofs.bundle import Bundle, ChangeProof, GenesisAnchor
 from twinledger.proofs.verify import trusted_head, verify
 
 
@@ -134,7 +134,7 @@ def test_a_head_at_the_last_change_itself_is_not_shown_as_one_after_it():
     builder = found.builder()
     bundle = Bundle.decode(builder.bundle(builder.head_claim()))
     size = found.size
-    change = ShownChange(
+    change = ChangeProof(
         found.header_bytes(size - 1),
         encode_way(found.inclusion(size - 1, size)),
         found.consortium.encode(),
@@ -206,7 +206,7 @@ def test_pruned_bodies_leave_count_and_order_provable():
     found.pruned_below = 3
     builder = found.builder()
     proven = verify(builder.bundle(history_claim(builder, PUMP)), found.genesis.chain_id)
-    assert [each["pruned"] for each in proven.told.facts["updates"]] == [True, True, False]
+    assert [each["pruned"] for each in proven.claim.facts["updates"]] == [True, True, False]
     assert "The content of 2 updates is PRUNED." in proven.sentences
     with refused(Code.PRUNED, "3"):
         transaction_claim(builder, transaction_id(found, 1))
@@ -247,7 +247,7 @@ def test_one_property_is_disclosed_and_the_others_stay_hidden():
     assert b"reported/flow" in case.raw
     assert b"motor" not in case.raw
     proven = verify(case.raw, CHAIN_ID)
-    assert proven.told.facts["leaf"]["value"] == 13.0
+    assert proven.claim.facts["leaf"]["value"] == 13.0
 
 
 def test_a_name_with_control_characters_reaches_no_terminal():

@@ -16,8 +16,7 @@ from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
-from twinledger.consortium.files import genesis_draft
-from twinledger.consortium.files.genesis import Genesis
+from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.ledger.errors import Code, LedgerError
@@ -52,7 +51,7 @@ def create(
     file: Path, name: str, limits: tuple[str, ...], rules: tuple[str, ...], as_json: bool
 ) -> None:
     """Begins a genesis file without members."""
-    raw = genesis_draft.begin(
+    raw = begin_draft(
         name,
         time.time_ns() // 1000,
         Limits(**_numbers(limits, RANGES, "limit")),
@@ -72,7 +71,7 @@ def create(
 def add(file: Path, join_file: Path, as_json: bool) -> None:
     """Adds a founding member; refused as soon as anybody has signed."""
     join = read_join_file(join_file)
-    raw = genesis_draft.add(read_file(file, Code.GENESIS_INVALID), join)
+    raw = add_member(read_file(file, Code.GENESIS_INVALID), join)
     replace_file(file, raw)
     found = Genesis.parse(raw)
     if as_json:

@@ -15,9 +15,8 @@ from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.recovery.conflict import double_signers
 from twinledger.consortium.recovery.file import RecoveryFile, draft
-from twinledger.consortium.recovery.judging import judge, judge_content, missing
+from twinledger.consortium.recovery.judging import double_signers, judge, judge_content, missing
 from twinledger.consortium.recovery.statement import SignedStatement
 from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger.errors import Code, LedgerError

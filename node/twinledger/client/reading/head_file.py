@@ -13,7 +13,7 @@ from pathlib import Path
 
 from twinledger.credentials.atomic_file import replace_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.verify import trusted_head
 
 _SUFFIX = ".head"
@@ -30,7 +30,7 @@ class HeadFile:
         """The file that belongs to a profile's."""
         return cls(profile.with_name(profile.name + _SUFFIX))
 
-    def load(self, chain_id: bytes) -> Standing | None:
+    def load(self, chain_id: bytes) -> TrustState | None:
         """Where the last process stood; None when there was none.
 
         Raises:
@@ -51,7 +51,7 @@ class HeadFile:
             raise LedgerError(Code.WRONG_CHAIN, f"{self.path} is of {standing.chain_id.hex()}")
         return standing
 
-    def keep(self, raw: bytes, standing: Standing) -> None:
+    def keep(self, raw: bytes, standing: TrustState) -> None:
         """Writes the proof of a head, unless another process has kept a newer one by now.
 
         Raises:

@@ -23,7 +23,7 @@ from twinledger.ledger.heads.cosignature import timestamp_s
 from twinledger.ledger.heads.note import SignedNote
 from twinledger.proofs import light_client
 from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import HeadClaim
 
 FRESH_SECONDS: Final = 0.25
@@ -73,7 +73,7 @@ class _Moved:
     """
 
     bundle: bytes
-    standing: Standing
+    standing: TrustState
     certificate: bytes
     time_us: int
     uncertified_height: int
@@ -93,7 +93,7 @@ class Light:
     def __init__(
         self,
         session: Session,
-        moved: Callable[[Standing], Awaitable[None]],
+        moved: Callable[[TrustState], Awaitable[None]],
     ) -> None:
         """`moved` is told the first head and every newer one, before anything is read under it."""
         self._session = session
@@ -104,7 +104,7 @@ class Light:
         self._asked_at = -FRESH_SECONDS
         self._moving = asyncio.Lock()
         self._told = False
-        self.standing: Standing | None = None
+        self.standing: TrustState | None = None
         self._certificate: bytes = b""
         self.uncertified_height: int = 0
 
@@ -124,7 +124,7 @@ class Light:
         *,
         seen: bool = True,
         anew: bool = False,
-    ) -> Standing:
+    ) -> TrustState:
         """The head, no older than a moment, that certifies at least `min_height`.
 
         With `seen` it also certifies the height that this client has seen. With `anew` a node is
@@ -185,7 +185,7 @@ class Light:
             return answered
 
     async def _ask_under(
-        self, standing: Standing, question: Question, now: bool, timeout_seconds: float | None
+        self, standing: TrustState, question: Question, now: bool, timeout_seconds: float | None
     ) -> Answered:
         message, certificate = question.to_message(0), self._certificate
         message.under_size = standing.size
@@ -201,7 +201,7 @@ class Light:
         await self._keep()
 
     @property
-    def _standing(self) -> Standing:
+    def _standing(self) -> TrustState:
         if self.standing is None:
             raise LedgerError(Code.NOT_CERTIFIED)
         return self.standing
@@ -244,7 +244,7 @@ class Light:
 
     async def _newest(
         self,
-        before: Standing | None,
+        before: TrustState | None,
         min_height: int,
         timeout_seconds: float | None,
         question: Question | None,
@@ -299,7 +299,7 @@ class Light:
             above = max(head.uncertified_height for head in heads)
             return replace(newest, uncertified_height=above)
 
-    async def _take(self, found: _Moved, before: Standing | None) -> None:
+    async def _take(self, found: _Moved, before: TrustState | None) -> None:
         self.uncertified_height, self._certificate = found.uncertified_height, found.certificate
         limits = found.standing.consortium.limits
         self._session.time.prove(found.time_us, limits.max_lifetime_us)
@@ -341,9 +341,9 @@ def signed_at_s(certificate: bytes) -> int:
 
 
 def _answered(
-    raw: bytes, question: Question, standing: Standing, certificate: bytes, now: bool
+    raw: bytes, question: Question, standing: TrustState, certificate: bytes, now: bool
 ) -> Answered:
-    claim, told = light_client.claimed(raw, standing)
+    claim, told = light_client.check_bare_claim(raw, standing)
     height = standing.size - 1
     if not answers(claim, question):
         raise LedgerError(Code.PROOF_INVALID, "it proves something else than was asked")

@@ -22,12 +22,12 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.operations import Section
 from twinledger.ledger.transaction import operation_messages
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.block_paths import may_stand
+from twinledger.proofs.block_paths import fits_index
 from twinledger.proofs.claims import (
     BlockClaim,
-    Disclosed,
+    DisclosedLeaf,
+    OutcomeProof,
     PartsClaim,
-    ShownOutcome,
     TransactionClaim,
     TransactionsClaim,
     TwinClaim,
@@ -68,7 +68,7 @@ def relationships_of(claim: PartsClaim) -> dict[str, tuple[Relationship, ...]]:
 def _twin(
     twin_id: str,
     record: bytes,
-    leaves: Iterable[Disclosed],
+    leaves: Iterable[DisclosedLeaf],
     height: int,
     *,
     partial: bool = False,
@@ -93,7 +93,7 @@ def _twin(
 _RELATIONSHIP = RELATIONSHIPS.decode()
 
 
-def _leaf(leaf: Disclosed) -> dict[str, Any]:
+def _leaf(leaf: DisclosedLeaf) -> dict[str, Any]:
     record: Any = decode(leaf.record)
     return dict(record)
 
@@ -182,7 +182,7 @@ class ProvenTransaction:
     """A transaction of a block, and what became of it."""
 
     header: BlockHeader
-    shown: ShownOutcome
+    shown: OutcomeProof
     receipt: ledger_receipt.Receipt
 
     def updates(self, index: int) -> Iterator[twin_service_pb2.TwinUpdate]:
@@ -252,12 +252,12 @@ def proven_update(
     raise LedgerError(Code.ANSWER_UNPROVEN, said)
 
 
-def _receipt(shown: TransactionClaim | ShownOutcome) -> ledger_receipt.Receipt:
+def _receipt(shown: TransactionClaim | OutcomeProof) -> ledger_receipt.Receipt:
     return ledger_receipt.Receipt.decode(shown.receipt)
 
 
-def _check_place(shown: TransactionClaim | ShownOutcome, index: int) -> None:
-    if not may_stand(index, shown.sides, len(shown.receipt_path) // _HASH_BYTES):
+def _check_place(shown: TransactionClaim | OutcomeProof, index: int) -> None:
+    if not fits_index(index, shown.sides, len(shown.receipt_path) // _HASH_BYTES):
         said = f"its path in the block leads to another place than {index}"
         raise LedgerError(Code.ANSWER_UNPROVEN, said)
 

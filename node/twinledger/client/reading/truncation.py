@@ -20,7 +20,7 @@ from twinledger.client.proofs import head as head_question
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of, head_of
 from twinledger.proofs import light_client
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _OTHER_WAY: Final = frozenset({Code.HEAD_CONFLICT, Code.PROOF_NOT_ANCHORED})
@@ -30,7 +30,7 @@ says HEIGHT_NOT_REACHED like any that is behind."""
 
 @asynccontextmanager
 async def naming_truncation(
-    node: Node, seconds: float, known: Standing | None
+    node: Node, seconds: float, known: TrustState | None
 ) -> AsyncIterator[None]:
     """Around what a node is asked, and verified, from a head.
 
@@ -56,7 +56,7 @@ async def naming_truncation(
 
 
 async def _truncation(
-    node: Node, deadline: Deadline, known: Standing, code: Code
+    node: Node, deadline: Deadline, known: TrustState, code: Code
 ) -> LedgerError | None:
     try:
         if code is Code.HEIGHT_NOT_REACHED:
@@ -74,7 +74,7 @@ async def _truncation(
         return None  # it proves nothing: what the client met first stands
 
 
-async def _is_of_later_epoch(node: Node, deadline: Deadline, known: Standing) -> bool:
+async def _is_of_later_epoch(node: Node, deadline: Deadline, known: TrustState) -> bool:
     """Whether a node says so; it is not believed, but asked for more."""
     answer = await node.ledger.GetHead(pb.GetHeadRequest(), timeout=deadline.remaining)
     if not answer.certificate:

@@ -7,24 +7,33 @@ strictly: unknown, missing and doubled keys are refused, and every fault is name
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
+from typing import Any, Final
 
-from twinledger.consortium.files.genesis_reader import FORMAT, GENESIS_JSON, read_genesis
-from twinledger.consortium.files.member_json import member_content
+from twinledger.consortium.distinct import common_fault
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.files.member_json import member_content, read_member
 from twinledger.consortium.files.signed_file import SignatureLine, SignedFile
-from twinledger.consortium.files.strict_json import doubled
+from twinledger.consortium.files.strict_json import StrictJson, doubled
 from twinledger.consortium.governed import CONFIGURATION_KEY, configuration_leaf
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member
 from twinledger.consortium.nodes import Node
-from twinledger.consortium.rules import DEFAULT_RULES, Rules
+from twinledger.consortium.rules import DEFAULT_RULES, MEMBERS_MAX, RULE_RANGES, Rules
 from twinledger.ledger import domains, keys, names
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits, limits_fault
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.operations import Role
 from twinledger.ledger.transaction import Signer
+
+FORMAT: Final = 1
+_JSON: Final = StrictJson(Code.GENESIS_INVALID)
+_NAME: Final = re.compile(r"[ -~]{1,128}")
+_FIELDS: Final = ("format", "name", "time_us", "limits", "members")
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,13 +170,13 @@ def build(
     """
     for member in members:
         if len(member.nodes) != 1:
-            raise GENESIS_JSON.refusal(f"member {names.shown(member.name)} needs exactly one node")
-    raw = draft_body(name, time_us, members, limits, rules)
+            raise _JSON.refusal(f"member {names.shown(member.name)} needs exactly one node")
+    raw = _draft_body(name, time_us, members, limits, rules)
     Genesis.parse(raw)
     return raw
 
 
-def draft_body(
+def _draft_body(
     name: str, time_us: int, members: Sequence[Member], limits: Limits, rules: Rules
 ) -> bytes:
     """The bytes of a genesis file of these parts, unchecked."""
@@ -180,3 +189,78 @@ def draft_body(
         "members": [member_content(member) for member in members],
     }
     return (json.dumps(content, indent=2) + "\n").encode()
+
+
+def begin_draft(
+    name: str, time_us: int, limits: Limits = DEFAULT_LIMITS, rules: Rules = DEFAULT_RULES
+) -> bytes:
+    """A genesis file without members.
+
+    Raises:
+        LedgerError: GENESIS_INVALID for a name, a limit or a rule that cannot be.
+    """
+    raw = _draft_body(name, time_us, (), limits, rules)
+    _read_draft(raw)
+    return raw
+
+
+def add_member(raw: bytes, join: JoinFile) -> bytes:
+    """The file with one member more, its members in the order of names.
+
+    Raises:
+        LedgerError: GENESIS_SEALED after the first signature; GENESIS_INVALID, GENESIS_DOUBLED.
+    """
+    file = SignedFile.parse(raw, Code.GENESIS_INVALID)
+    if file.lines:
+        raise LedgerError(Code.GENESIS_SEALED, ", ".join(line.name for line in file.lines))
+    time_us, consortium = _read_draft(file.body)
+    members = sorted((*consortium.members, join.member), key=lambda member: member.name)
+    raw = build(consortium.name, time_us, members, consortium.limits, consortium.rules)
+    return Genesis.parse(raw).raw
+
+
+def read_genesis(body: bytes) -> tuple[int, Consortium]:
+    """Reads a genesis file's time and its consortium.
+
+    Raises:
+        LedgerError: GENESIS_INVALID, or GENESIS_DOUBLED for what two members must not share.
+    """
+    time_us, consortium = _read_draft(body)
+    _JSON.items(list(consortium.members), "members")
+    return time_us, consortium
+
+
+def _read_draft(body: bytes) -> tuple[int, Consortium]:
+    """Reads a genesis file to which members are still added; there may be none yet.
+
+    Raises:
+        LedgerError: GENESIS_INVALID, GENESIS_DOUBLED.
+    """
+    top = _JSON.fields(_JSON.load(body), "the file", _FIELDS, ("rules",))
+    if _JSON.whole(top["format"], "format", 0, INT_MAX) != FORMAT:
+        raise _JSON.refusal(f"format {top['format']} is unknown, this version reads {FORMAT}")
+    time_us = _JSON.whole(top["time_us"], "time_us", 0, INT_MAX)
+    name = _JSON.text(top["name"], "name", _NAME, "1 to 128 printable ASCII characters")
+    limits = _limits(top["limits"])
+    if not body.endswith(b"\n"):
+        raise _JSON.refusal("what is signed does not end in a newline")
+    rules = Rules(**_JSON.numbers(top.get("rules", {}), "rules", RULE_RANGES))
+    return time_us, Consortium(name, _members(top["members"]), limits, rules=rules)
+
+
+def _limits(value: Any) -> Limits:
+    limits = Limits(**_JSON.numbers(value, "limits", RANGES))
+    if fault := limits_fault(limits):
+        raise _JSON.refusal(f"limits.{fault}")
+    return limits
+
+
+def _members(value: Any) -> tuple[Member, ...]:
+    if not isinstance(value, list):
+        raise _JSON.refusal("members is not a list")
+    if len(value) > MEMBERS_MAX:
+        raise _JSON.refusal(f"there are more than {MEMBERS_MAX} members")
+    members = [read_member(_JSON, item, f"members[{i}]") for i, item in enumerate(value)]
+    if fault := common_fault(members):
+        raise LedgerError(Code.GENESIS_DOUBLED, fault)
+    return tuple(sorted(members, key=lambda member: member.name))

@@ -14,8 +14,8 @@ Read in this order: ``roots`` (the heads this node executed), ``signing`` (the s
 node's ``heads`` is the edge that does what this says.
 """
 
-from twinledger.consortium.heads.checks import Check, Purpose
-from twinledger.consortium.heads.keeper import Found, HeadKeeper
+from twinledger.consortium.heads.claims import Check, Purpose
+from twinledger.consortium.heads.keeper import Findings, HeadKeeper
 from twinledger.consortium.heads.suspicions import Question
 
-__all__ = ["Check", "Found", "HeadKeeper", "Purpose", "Question"]
+__all__ = ["Check", "Findings", "HeadKeeper", "Purpose", "Question"]

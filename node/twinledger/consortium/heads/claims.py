@@ -7,8 +7,11 @@ may look at all that is kept for each claim that comes.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
 from typing import Final
 
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.evidence import Claim
 
 MAX_CLAIMS: Final = 1_024
@@ -90,3 +93,37 @@ class Claims:
     def by_witness(self) -> Iterator[tuple[bytes, Mapping[Head, Claim]]]:
         """Public key and claims of every witness that claimed anything."""
         yield from self._by_key.items()
+
+
+class Purpose(Enum):
+    """Why signatures are checked."""
+
+    CERTIFY = auto()
+    """A quorum claims one head."""
+    LOOK = auto()
+    """Something about single witnesses is worth knowing for certain."""
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """Claims to be checked.
+
+    Attributes:
+        purpose: What for.
+        claims: The claims; those of CERTIFY are all of one head.
+    """
+
+    purpose: Purpose
+    claims: tuple[Claim, ...]
+
+    def run(self) -> tuple[bool, ...]:
+        """Whether each claim is true; some 60 microseconds for each."""
+        return tuple([_holds(claim) for claim in self.claims])
+
+
+def _holds(claim: Claim) -> bool:
+    try:
+        claim.check()
+    except LedgerError:
+        return False
+    return True

@@ -21,8 +21,7 @@ from dataclasses import replace
 from itertools import chain, pairwise
 from typing import Final, TypeAlias
 
-from twinledger.consortium.heads.checks import Check, Purpose
-from twinledger.consortium.heads.claims import Claims, Head, head_of
+from twinledger.consortium.heads.claims import Check, Claims, Head, Purpose, head_of
 from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.rules import default_quorum
 from twinledger.consortium.witnesses import (

@@ -1,7 +1,7 @@
 """Everything a node knows and owes about heads, in one state machine.
 
 The driver gives it executed headers, what peers send, and what came of checks; it asks ``signing``
-what to sign, ``next_check`` what to check, and acts on what ``Found`` says.
+what to sign, ``next_check`` what to check, and acts on what ``Findings`` says.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.consortium.heads.checks import Check, Purpose
+from twinledger.consortium.heads.claims import Check, Purpose
 from twinledger.consortium.heads.gathering import Gathering
 from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.signing import Signing
@@ -26,7 +26,7 @@ LOOKS_AT_ONCE: Final = 32
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class Findings:
     """What came of a step, for the driver to keep and tell.
 
     Attributes:
@@ -60,7 +60,7 @@ class HeadKeeper:
 
     # What happened.
 
-    def executed(self, header: bytes, following: WitnessSet | None = None) -> Found:
+    def executed(self, header: bytes, following: WitnessSet | None = None) -> Findings:
         """Takes the next header; ``following`` is the new set when its block changed the witnesses.
 
         After a restart a certificate may be of a head that only now is executed again.
@@ -79,10 +79,10 @@ class HeadKeeper:
                 self._look(claim)
         certificate = self.gathering.certificate
         if certificate is not None and certificate.checkpoint.size == head.size:
-            return Found(contrary=certificate if certificate.checkpoint != head else None)
-        return Found()
+            return Findings(contrary=certificate if certificate.checkpoint != head else None)
+        return Findings()
 
-    def signed(self, made: Iterable[tuple[Checkpoint, Cosignature]], public_key: bytes) -> Found:
+    def signed(self, made: Iterable[tuple[Checkpoint, Cosignature]], public_key: bytes) -> Findings:
         """Takes this node's own cosignatures, sizes ascending, their mark being synced.
 
         Its key before may have signed another history, on a disk that was lost.
@@ -92,7 +92,7 @@ class HeadKeeper:
         claims = [Claim(public_key, SignedHead(*pair)) for pair in pairs]
         for claim in claims:
             self.gathering.claim(claim)
-        return Found(evidence=self._note(claims))
+        return Findings(evidence=self._note(claims))
 
     def received(self, heads: Iterable[SignedHead], speaker: str, *, leads: bool = False) -> None:
         """Takes what a peer sent; ``speaker`` is the witness that the peer is.
@@ -115,7 +115,7 @@ class HeadKeeper:
                 if not (counts or name == speaker) or self._may_convict(claim):
                     self._look(claim)
 
-    def learned(self, certificate: Certificate) -> Found:
+    def learned(self, certificate: Certificate) -> Findings:
         """Takes a certificate of a change of the witnesses that was checked elsewhere.
 
         One after the other: whoever skips one would keep none of it for proofs. So while blocks are
@@ -123,7 +123,7 @@ class HeadKeeper:
         """
         size = certificate.checkpoint.size
         if size != self.gathering.barrier or size > self.own.size:
-            return Found()
+            return Findings()
         return self._accept(certificate)
 
     def idle(self) -> None:
@@ -143,7 +143,7 @@ class HeadKeeper:
             return Check(Purpose.LOOK, tuple(taken))
         return self.gathering.ready_as_passed_on()
 
-    def checked(self, check: Check, valid: tuple[bool, ...]) -> Found:
+    def checked(self, check: Check, valid: tuple[bool, ...]) -> Findings:
         """Takes what came of a check."""
         held = [claim for claim, holds in zip(check.claims, valid, strict=True) if holds]
         suspects = self.suspicions.suspects
@@ -151,8 +151,8 @@ class HeadKeeper:
         fresh = [claim for claim in held if claim.public_key in self.suspicions.suspects - suspects]
         if fresh:
             self._look_at_suspects()
-        found = self._certify(check, valid) if check.purpose is Purpose.CERTIFY else Found()
-        return Found(
+        found = self._certify(check, valid) if check.purpose is Purpose.CERTIFY else Findings()
+        return Findings(
             certificate=found.certificate,
             changes_witnesses=found.changes_witnesses,
             contrary=found.contrary,
@@ -171,19 +171,19 @@ class HeadKeeper:
         found = [self.suspicions.note(claim.public_key, claim.signed) for claim in checked]
         return tuple(each for each in found if each is not None)
 
-    def _certify(self, check: Check, valid: tuple[bool, ...]) -> Found:
+    def _certify(self, check: Check, valid: tuple[bool, ...]) -> Findings:
         if check.claims[0].signed.checkpoint.size < self.gathering.size:
-            return Found()  # a certificate of a larger head was learned meanwhile
+            return Findings()  # a certificate of a larger head was learned meanwhile
         certificate = self.gathering.certified(check.claims, valid)
-        return Found() if certificate is None else self._accept(certificate)
+        return Findings() if certificate is None else self._accept(certificate)
 
-    def _accept(self, certificate: Certificate) -> Found:
+    def _accept(self, certificate: Certificate) -> Findings:
         if self.own.differs(certificate.checkpoint):
             self.gathering.set_aside(certificate.checkpoint)
-            return Found(contrary=certificate)
+            return Findings(contrary=certificate)
         changes = self.gathering.is_of_change(certificate)
         self.gathering.resume(certificate)
-        return Found(certificate=certificate, changes_witnesses=changes)
+        return Findings(certificate=certificate, changes_witnesses=changes)
 
     def _look(self, claim: Claim) -> None:
         """Puts a claim where it waits; one of a height not executed yet will come again."""

@@ -16,7 +16,7 @@ from twinledger.ledger.heads.evidence import Evidence, SignedHead
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class StoredHeads:
     """What a node kept.
 
     Attributes:
@@ -41,7 +41,7 @@ class Kept:
     evidence: Iterable[Evidence] = ()
 
 
-def restore(own: OwnHeads, kept: Kept, now_us: Callable[[], int]) -> HeadKeeper:
+def restore(own: OwnHeads, kept: StoredHeads, now_us: Callable[[], int]) -> HeadKeeper:
     """The state machine as it was.
 
     A certificate that does not hold is left out: others have it, or the head is signed again.
@@ -71,7 +71,7 @@ def _checked(raw: bytes | None, witnesses: WitnessSet, origin: str) -> Certifica
         return None
 
 
-def _resume_newest(gathering: Gathering, kept: Kept, newest: bytes, origin: str) -> None:
+def _resume_newest(gathering: Gathering, kept: StoredHeads, newest: bytes, origin: str) -> None:
     """Goes on from the newest certificate, if it is above that of the last change and holds.
 
     It is written at leisure, and that of a change at once: a crash may leave an older one.
@@ -85,7 +85,7 @@ def _resume_newest(gathering: Gathering, kept: Kept, newest: bytes, origin: str)
         gathering.resume(certificate)
 
 
-def _witnesses_before(kept: Kept, size: int) -> WitnessSet:
+def _witnesses_before(kept: StoredHeads, size: int) -> WitnessSet:
     """The set that certifies the head of a size."""
     following = [witnesses for changed, witnesses in kept.changes if changed < size]
     return following[-1] if following else kept.first

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from twinledger.consensus import NodeId
-from twinledger.consortium.heads import Found, HeadKeeper
+from twinledger.consortium.heads import Findings, HeadKeeper
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.witnesses import Certificate, WitnessSet, witness_set
 from twinledger.execution.results import Execution
@@ -256,12 +256,12 @@ class Heads:
         while True:
             await self._to_check.wait()
             self._to_check.clear()
-            await self._take(Found(contrary=self._contrary))
+            await self._take(Findings(contrary=self._contrary))
             while (check := self.keeper.next_check()) is not None:
                 valid = await loop.run_in_executor(self.checks, check.run)
                 await self._take(self.keeper.checked(check, valid))
 
-    async def _take(self, found: Found) -> None:
+    async def _take(self, found: Findings) -> None:
         loop = asyncio.get_running_loop()
         for evidence in found.evidence:
             logger.error("a witness signed two histories", extra={"witness": evidence.witness})
@@ -277,7 +277,7 @@ class Heads:
             raise await self.diverged(found.contrary)
         self._tell(found)
 
-    def _tell(self, found: Found) -> None:
+    def _tell(self, found: Findings) -> None:
         for name in found.suspects:
             logger.warning("a witness signs another history", extra={"witness": name})
         certificate = found.certificate
@@ -327,7 +327,7 @@ class Heads:
             async for root_within, way in self.asking.answers(question):
                 evidence = self.keeper.answered(question, root_within, way)
                 if evidence is not None:
-                    await self._take(Found(evidence=(evidence,)))
+                    await self._take(Findings(evidence=(evidence,)))
                     break
 
     async def _save_always(self) -> None:

@@ -7,7 +7,7 @@ from itertools import takewhile
 
 from twinledger.consortium.heads import HeadKeeper
 from twinledger.consortium.heads.own_heads import OwnHeads
-from twinledger.consortium.heads.restoring import Kept, restore
+from twinledger.consortium.heads.restoring import StoredHeads, restore
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, load_consortium
 from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.consortium.storing import find_endorsement
@@ -38,7 +38,7 @@ def restore_keeper(foundation: Foundation, now_us: Callable[[], int]) -> HeadKee
     newest = _newest(stores.heads, origin)
     first, changes = open_changes(stores.heads, witness_set(begun), after)
     certificates = ((size, stores.heads.change(size)) for size, _ in changes)
-    kept = Kept(
+    kept = StoredHeads(
         signed=mark.head if mark is not None and owned and mark.origin == origin else None,
         endorsed=partial(find_endorsement, stores.chain),
         first=first,

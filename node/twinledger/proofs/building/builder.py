@@ -22,22 +22,22 @@ from twinledger.proofs.building.sources import ProvenChain, ProvenState
 from twinledger.proofs.bundle import (
     MAX_BYTES,
     Bundle,
+    ChangeProof,
     GenesisAnchor,
     HeadAnchor,
-    ShownChange,
-    ShownHead,
-    ShownRecovery,
+    HeadProof,
+    RecoveryProof,
 )
 from twinledger.proofs.claims import (
     AbsentClaim,
+    BlockProof,
     Claim,
-    Disclosed,
+    DisclosedLeaf,
     HeadClaim,
     PropertyClaim,
-    ShownBlock,
-    ShownTwin,
     SilenceClaim,
     TwinClaim,
+    TwinProof,
 )
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
@@ -47,7 +47,7 @@ from twinledger.twins.tree import TwinLeaf
 class _Opened:
     """A recovery to show, and the size of the head that it goes on from."""
 
-    shown: ShownRecovery
+    shown: RecoveryProof
     size: int
 
 
@@ -104,7 +104,7 @@ class Builder:
         anchor = self._anchor(trusted_size)
         opened = self._recovery(trusted_size)
         changes, before = self._changes(trusted_size, head.size, opened)
-        shown = ShownHead(self.certificate, self._consistency(before, head.size))
+        shown = HeadProof(self.certificate, self._consistency(before, head.size))
         raw = Bundle(anchor, (*(each.shown for each in opened), *changes), shown, claim).encode()
         if len(raw) > MAX_BYTES:
             raise too_large()
@@ -137,7 +137,7 @@ class Builder:
         at = self.certified(height)
         found = self.chain.twin_property(twin_id, key, at)
         twin = self._twin(twin_id, found.twin, at)
-        leaf = None if found.leaf is None else Disclosed(*found.leaf)
+        leaf = None if found.leaf is None else DisclosedLeaf(*found.leaf)
         proof = b"" if found.proof is None else found.proof.encode()
         return PropertyClaim(twin_id, twin, key, leaf, proof)
 
@@ -169,10 +169,10 @@ class Builder:
             raise LedgerError(Code.PROOF_SILENCE, f"{twin_id} was updated in between")
         return SilenceClaim(twin_id, *shown)
 
-    def block(self, height: int) -> ShownBlock:
+    def block(self, height: int) -> BlockProof:
         """A block's header with its path in the certified head."""
         way = self.chain.inclusion(height, self.size)
-        return ShownBlock(self.chain.header_bytes(height), encode_way(way))
+        return BlockProof(self.chain.header_bytes(height), encode_way(way))
 
     def certified(self, height: int | None) -> int:
         """The height of a claim.
@@ -188,10 +188,10 @@ class Builder:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
         return height
 
-    def _twin(self, twin_id: TwinId, found: ProvenState, height: int) -> ShownTwin:
+    def _twin(self, twin_id: TwinId, found: ProvenState, height: int) -> TwinProof:
         if found.value is None or found.proof.end is not End.LEAF:
             raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
-        return ShownTwin(self.block(height), found.value, found.proof.encode())
+        return TwinProof(self.block(height), found.value, found.proof.encode())
 
     def _anchor(self, trusted_size: int) -> GenesisAnchor | HeadAnchor:
         if trusted_size:
@@ -211,17 +211,17 @@ class Builder:
         size = recovery.fork.size
         if trusted_size > size:
             return ()
-        shown = ShownRecovery(recovery.raw, self._consistency(trusted_size, size))
+        shown = RecoveryProof(recovery.raw, self._consistency(trusted_size, size))
         return (_Opened(shown, size),)
 
     def _changes(
         self, after: int, until: int, opened: Sequence[_Opened]
-    ) -> tuple[tuple[ShownChange, ...], int]:
+    ) -> tuple[tuple[ChangeProof, ...], int]:
         """The changes of the witnesses that lead from one size to another, and the last one's size.
 
         The block that opened an epoch is none of them: its recovery stands for it.
         """
-        changes, before = list[ShownChange](), after
+        changes, before = list[ChangeProof](), after
         for each in opened:
             before, after = each.size, each.size + 1
         for change in self.paths.between(after, until):
@@ -229,9 +229,9 @@ class Builder:
             before = change.size
         return tuple(changes), before
 
-    def _change(self, before: int, change: CertifiedChange) -> ShownChange:
+    def _change(self, before: int, change: CertifiedChange) -> ChangeProof:
         height = change.size - 1
-        return ShownChange(
+        return ChangeProof(
             self.chain.header_bytes(height),
             encode_way(self.chain.inclusion(height, change.size)),
             change.record,
@@ -243,9 +243,9 @@ class Builder:
         return encode_way(self.chain.consistency(first, second)) if first else b""
 
 
-def disclosed(leaves: Sequence[TwinLeaf]) -> tuple[Disclosed, ...]:
+def disclosed(leaves: Sequence[TwinLeaf]) -> tuple[DisclosedLeaf, ...]:
     """Leaves of a twin's tree as a bundle shows them."""
-    return tuple([Disclosed(*leaf) for leaf in sorted(leaves)])
+    return tuple([DisclosedLeaf(*leaf) for leaf in sorted(leaves)])
 
 
 def too_large() -> LedgerError:

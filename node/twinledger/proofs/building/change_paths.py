@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Final
 
-from twinledger.consortium.files.genesis_reader import read_genesis
+from twinledger.consortium.files.genesis import read_genesis
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.witnesses import (
     Witness,

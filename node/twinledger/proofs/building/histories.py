@@ -17,10 +17,10 @@ from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.sources import UpdatePlace
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.claims import (
+    DisclosedTransaction,
     HistoryClaim,
-    ShownOutcome,
-    ShownTransaction,
-    ShownUpdate,
+    HistoryItem,
+    OutcomeProof,
     TransactionClaim,
 )
 from twinledger.twins.records import Twin
@@ -75,7 +75,7 @@ def transaction_claim(builder: Builder, transaction_id: bytes) -> TransactionCla
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
     height, index = builder.certified(place.height), place.transaction_index
     shown = BlockTrees(builder, height).outcome(index)
-    fields = {name: getattr(shown, name) for name in ShownOutcome.__slots__}
+    fields = {name: getattr(shown, name) for name in OutcomeProof.__slots__}
     return TransactionClaim(builder.block(height), **fields)
 
 
@@ -94,11 +94,11 @@ class BlockTrees:
     def __len__(self) -> int:
         return len(self._transactions)
 
-    def outcome(self, index: int) -> ShownOutcome:
+    def outcome(self, index: int) -> OutcomeProof:
         """The transaction at a place, and its receipt."""
         count = len(self)
         paths = [encode_way(inclusion_proof(tree, index, count)) for tree in self._trees]
-        return ShownOutcome(
+        return OutcomeProof(
             self._transactions[index],
             paths[0],
             self._receipts[index],
@@ -114,8 +114,8 @@ class _Items:
         self._chain = builder.chain
         self._readable = readable
         self._size = 0
-        self.updates: list[ShownUpdate] = []
-        self.transactions: dict[bytes, ShownTransaction] = {}
+        self.updates: list[HistoryItem] = []
+        self.transactions: dict[bytes, DisclosedTransaction] = {}
         self._block: tuple[int, BlockHeader, list[bytes] | None] | None = None
 
     def take(self, place: UpdatePlace) -> None:
@@ -123,7 +123,7 @@ class _Items:
         _, header, transactions = self._read(place.height)
         found = place.transaction_id
         time = Timestamp(header.time_us)
-        self.updates.append(ShownUpdate(found, place.operation_index, place.height, time))
+        self.updates.append(HistoryItem(found, place.operation_index, place.height, time))
         shown = self._readable(place.height, place.transaction_index)
         if transactions is not None and shown and found not in self.transactions:
             raw = transactions[place.transaction_index]

@@ -12,14 +12,14 @@ from twinledger.proofs.building.histories import BlockTrees
 from twinledger.proofs.building.sources import UpdatePlace
 from twinledger.proofs.claims import (
     BlockClaim,
+    BlockOutcomes,
+    LeafProof,
+    OutcomeProof,
+    PartProof,
     PartsClaim,
-    ShownLeaf,
-    ShownOutcome,
-    ShownOutcomes,
-    ShownPart,
-    ShownValue,
     StateClaim,
     TransactionsClaim,
+    ValueProof,
 )
 from twinledger.twins.state_keys import twin_key
 
@@ -50,7 +50,7 @@ def state_claim(builder: Builder, keys: Iterable[bytes], height: int | None = No
     values = []
     for key in sorted(set(keys)):
         found = builder.chain.state(key, at)
-        values.append(ShownValue(key, found.value, found.proof.encode()))
+        values.append(ValueProof(key, found.value, found.proof.encode()))
     return StateClaim(builder.block(at), tuple(values))
 
 
@@ -68,18 +68,18 @@ def parts_claim(
         found = builder.chain.state(twin_key(twin_id), at)
         if found.value is not None:
             leaves = _leaves(builder, twin_id, keys, at)
-            twins.append(ShownPart(twin_id, found.value, found.proof.encode(), leaves))
+            twins.append(PartProof(twin_id, found.value, found.proof.encode(), leaves))
     return PartsClaim(builder.block(at), tuple(twins))
 
 
 def _leaves(
     builder: Builder, twin_id: TwinId, keys: Iterable[bytes], height: int
-) -> tuple[ShownLeaf, ...]:
+) -> tuple[LeafProof, ...]:
     shown = []
     for key in sorted(set(keys)):
         part = builder.chain.twin_property(twin_id, key, height)
         if part.leaf is not None and part.proof is not None:
-            shown.append(ShownLeaf(disclosed([part.leaf])[0], part.proof.encode()))
+            shown.append(LeafProof(disclosed([part.leaf])[0], part.proof.encode()))
     return tuple(shown)
 
 
@@ -98,7 +98,7 @@ def updates_claim(
         for place in builder.chain.updates(twin_id, after_version, limit)
         if place.height < builder.size
     ]
-    blocks: list[ShownOutcomes] = []
+    blocks: list[BlockOutcomes] = []
     size = 0
     for height, group in groupby(places, key=_height_of):
         shown = _shown(builder, height, (place.transaction_index for place in group), readable)
@@ -124,13 +124,13 @@ def block_transactions_claim(
 
 def _shown(
     builder: Builder, height: int, indexes: Iterable[int], readable: Readable
-) -> ShownOutcomes:
+) -> BlockOutcomes:
     wanted = sorted({index for index in indexes if readable(height, index)})
-    outcomes: list[ShownOutcome] = []
+    outcomes: list[OutcomeProof] = []
     if wanted:
         trees = BlockTrees(builder, height)
         outcomes = [trees.outcome(index) for index in wanted if index < len(trees)]
-    return ShownOutcomes(builder.block(height), tuple(outcomes))
+    return BlockOutcomes(builder.block(height), tuple(outcomes))
 
 
 def _height_of(place: UpdatePlace) -> int:

@@ -15,7 +15,7 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.checking.rendering import plural, shown_operation, time_text
-from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import refusing
 from twinledger.proofs.checking.twins import AGREED, introduced, twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
@@ -25,7 +25,7 @@ from twinledger.twins.records import Twin
 _PRUNED = "what the pruned updates said: only how many, when, and by which transactions"
 
 
-def check_history(claim: HistoryClaim, head: Checkpoint) -> Told:
+def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
     """A twin's passport."""
     header, twin, shown = whole_twin(claim.id, claim.twin, claim.leaves, head)
     _check_complete(claim, twin)
@@ -42,7 +42,7 @@ def check_history(claim: HistoryClaim, head: Checkpoint) -> Told:
     if pruned:
         said.append(f"The content of {plural(pruned, 'update', 'updates')} is PRUNED.")
     facts = {"twin": {**twin_facts(twin), **shown}, "updates": updates}
-    return Told(header, tuple(said), (AGREED, _PRUNED) if pruned else (AGREED,), facts)
+    return CheckedClaim(header, tuple(said), (AGREED, _PRUNED) if pruned else (AGREED,), facts)
 
 
 def _check_complete(claim: HistoryClaim, twin: Twin) -> None:

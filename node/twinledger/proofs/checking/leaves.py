@@ -7,16 +7,16 @@ from typing import Any
 from twinledger.ledger.canonical import CanonicalValue, decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.rendering import shown_value
-from twinledger.proofs.claims import Disclosed
+from twinledger.proofs.claims import DisclosedLeaf
 from twinledger.twins.tree import RELATIONSHIPS, TwinLeaf
 
 
-def twin_leaf(leaf: Disclosed) -> TwinLeaf:
+def twin_leaf(leaf: DisclosedLeaf) -> TwinLeaf:
     """The leaf as the twin's tree hashes it."""
     return TwinLeaf(leaf.key, leaf.salt, leaf.record)
 
 
-def shown(leaf: Disclosed) -> dict[str, Any]:
+def shown(leaf: DisclosedLeaf) -> dict[str, Any]:
     """One leaf for programs: what it says, who wrote it, and both clocks.
 
     Raises:
@@ -28,7 +28,7 @@ def shown(leaf: Disclosed) -> dict[str, Any]:
     return {"key": key, **{name: shown_value(item) for name, item in record.items()}, **origin}
 
 
-def all_shown(leaves: tuple[Disclosed, ...]) -> dict[str, Any]:
+def all_shown(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
     """All leaves for programs, properties and relationships apart."""
     found: dict[str, Any] = {"properties": [], "relationships": []}
     for leaf in leaves:
@@ -37,7 +37,7 @@ def all_shown(leaves: tuple[Disclosed, ...]) -> dict[str, Any]:
     return found
 
 
-def _record(leaf: Disclosed) -> dict[str, Any]:
+def _record(leaf: DisclosedLeaf) -> dict[str, Any]:
     try:
         record: CanonicalValue = decode(leaf.record)
     except LedgerError as error:

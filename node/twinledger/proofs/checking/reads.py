@@ -17,21 +17,21 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
-from twinledger.proofs.block_paths import place_of
+from twinledger.proofs.block_paths import position_of
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import plural, time_text
-from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.transactions import check_outcome
 from twinledger.proofs.checking.trust import included, refusing
 from twinledger.proofs.checking.twins import AGREED, twin_facts
 from twinledger.proofs.claims import (
     BlockClaim,
+    BlockOutcomes,
+    PartProof,
     PartsClaim,
-    ShownOutcomes,
-    ShownPart,
-    ShownValue,
     StateClaim,
     TransactionsClaim,
+    ValueProof,
 )
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import is_twin_leaf, twin_key
@@ -42,7 +42,7 @@ _OTHER_TRANSACTIONS = "that there are no other transactions"
 _HASH_BYTES = 32
 
 
-def check_block(claim: BlockClaim, head: Checkpoint) -> Told:
+def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
     """A whole block."""
     header = included(head, claim.block)
     with refusing(Code.PROOF_TRANSACTION):
@@ -53,10 +53,12 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> Told:
         receipts = [Receipt.decode(raw) for raw in claim.receipts]
     held = plural(len(receipts), "transaction", "transactions")
     said = (f"{_block(header)} holds exactly {held}: they are all in this file.",)
-    return Told(header, said, (AGREED,), {"transactions": [_outcome(each) for each in receipts]})
+    return CheckedClaim(
+        header, said, (AGREED,), {"transactions": [_outcome(each) for each in receipts]}
+    )
 
 
-def check_state(claim: StateClaim, head: Checkpoint) -> Told:
+def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
     """Values of the state."""
     header = included(head, claim.block)
     with refusing(Code.PROOF_STATE):
@@ -72,10 +74,10 @@ def check_state(claim: StateClaim, head: Checkpoint) -> Told:
         names.escaped(each.key): None if each.value is None else each.value.hex()
         for each in claim.values
     }
-    return Told(header, tuple(said), (), {"values": values})
+    return CheckedClaim(header, tuple(said), (), {"values": values})
 
 
-def check_parts(claim: PartsClaim, head: Checkpoint) -> Told:
+def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:
     """Records of twins, and some of their properties and relationships."""
     header = included(head, claim.block)
     with refusing(Code.PROOF_STATE):
@@ -86,10 +88,10 @@ def check_parts(claim: PartsClaim, head: Checkpoint) -> Told:
         f" others perhaps, what this file shows."
         for twin in found
     )
-    return Told(header, said, (AGREED, _OTHER_TWINS), {"twins": found})
+    return CheckedClaim(header, said, (AGREED, _OTHER_TWINS), {"twins": found})
 
 
-def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> Told:
+def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedClaim:
     """Transactions of some blocks, each with what became of it."""
     headers = [included(head, each.block) for each in claim.blocks]
     with refusing(Code.PROOF_TRANSACTION):
@@ -106,10 +108,10 @@ def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> Told:
         f" that this file shows."
         for header, each in zip(headers, claim.blocks, strict=True)
     )
-    return Told(headers[-1], said, (AGREED, _OTHER_TRANSACTIONS), {"transactions": found})
+    return CheckedClaim(headers[-1], said, (AGREED, _OTHER_TRANSACTIONS), {"transactions": found})
 
 
-def _check_value(header: BlockHeader, shown: ShownValue) -> None:
+def _check_value(header: BlockHeader, shown: ValueProof) -> None:
     if is_twin_leaf(shown.key):
         raise LedgerError(Code.PROOF_STATE, "that is no leaf of the state tree but of a twin's")
     proof = StateProof.decode(shown.proof)
@@ -119,7 +121,7 @@ def _check_value(header: BlockHeader, shown: ShownValue) -> None:
         verify_presence(header.state_root, shown.key, shown.value, proof)
 
 
-def _checked_part(header: BlockHeader, shown: ShownPart) -> dict[str, Any]:
+def _checked_part(header: BlockHeader, shown: PartProof) -> dict[str, Any]:
     with refusing(Code.PROOF_STATE):
         twin_id = names.twin_id(shown.id)
         proof = StateProof.decode(shown.proof)
@@ -133,11 +135,11 @@ def _checked_part(header: BlockHeader, shown: ShownPart) -> dict[str, Any]:
     return {**twin_facts(twin), **leaves.all_shown(tuple(each.leaf for each in shown.leaves))}
 
 
-def _checked_outcomes(header: BlockHeader, shown: ShownOutcomes) -> list[dict[str, Any]]:
+def _checked_outcomes(header: BlockHeader, shown: BlockOutcomes) -> list[dict[str, Any]]:
     checked = [check_outcome(header, each) for each in shown.transactions]
     with refusing(Code.PROOF_TRANSACTION):
         _check_ascending(
-            [place_of(e.sides, len(e.receipt_path) // _HASH_BYTES) for e in shown.transactions]
+            [position_of(e.sides, len(e.receipt_path) // _HASH_BYTES) for e in shown.transactions]
         )
     return [
         {"height": header.height, "authors": list(authors), **_outcome(receipt)}

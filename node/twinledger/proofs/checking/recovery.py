@@ -14,14 +14,16 @@ from twinledger.consortium.recovery.judging import judge
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of
-from twinledger.proofs.bundle import ShownRecovery
-from twinledger.proofs.checking.trust import Standing, check_extends, refusing
+from twinledger.proofs.bundle import RecoveryProof
+from twinledger.proofs.checking.trust import TrustState, check_extends, refusing
 
-HeadVerifier = Callable[[bytes, bytes], Standing]
+HeadVerifier = Callable[[bytes, bytes], TrustState]
 """Verifies the bundle of a head from genesis, of a chain id; returns where one then stands."""
 
 
-def after_recovery(standing: Standing, shown: ShownRecovery, verify_head: HeadVerifier) -> Standing:
+def after_recovery(
+    standing: TrustState, shown: RecoveryProof, verify_head: HeadVerifier
+) -> TrustState:
     """Follows a recovery.
 
     Raises:
@@ -38,7 +40,7 @@ def after_recovery(standing: Standing, shown: ShownRecovery, verify_head: HeadVe
     return opened
 
 
-def opened_by(raw: bytes, chain_id: bytes, verify_head: HeadVerifier) -> Standing:
+def opened_by(raw: bytes, chain_id: bytes, verify_head: HeadVerifier) -> TrustState:
     """Where a verifier stands that follows a recovery file from genesis.
 
     Raises:
@@ -50,10 +52,10 @@ def opened_by(raw: bytes, chain_id: bytes, verify_head: HeadVerifier) -> Standin
             raise LedgerError(Code.PROOF_RECOVERY, "it is of another chain")
         at = at_fork(recovery, verify_head)
         after = judge(recovery, at.consortium, chain_id)
-    return Standing(chain_id, at.head, after, recovery=recovery)
+    return TrustState(chain_id, at.head, after, recovery=recovery)
 
 
-def at_fork(recovery: RecoveryFile, verify_head: HeadVerifier) -> Standing:
+def at_fork(recovery: RecoveryFile, verify_head: HeadVerifier) -> TrustState:
     """Where a verifier stands that has verified, from genesis, the head a recovery goes on from.
 
     Raises:
@@ -66,7 +68,7 @@ def at_fork(recovery: RecoveryFile, verify_head: HeadVerifier) -> Standing:
     return at
 
 
-def check_kept(height: int, certificate: Certificate, opened: Standing) -> None:
+def check_not_truncated(height: int, certificate: Certificate, opened: TrustState) -> None:
     """Refuses a block that was certified and that a recovery cut off.
 
     Args:

@@ -9,11 +9,11 @@ from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.header import BlockHeader
 from twinledger.proofs.checking.rendering import time_text
-from twinledger.proofs.checking.trust import Standing
+from twinledger.proofs.checking.trust import TrustState
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class CheckedClaim:
     """What a claim comes to, once it is checked.
 
     Attributes:
@@ -39,7 +39,7 @@ class Proven:
         certificate: The head that everything is proven under, and who signed it when.
         witnesses: How many witnesses there were.
         quorum: How many of them had to sign.
-        told: The claim.
+        claim: The claim.
         trusted: For a head: where a verifier that trusts it stands.
         recovery: What opened the epoch, where the way from the anchor led through it.
     """
@@ -49,8 +49,8 @@ class Proven:
     certificate: Certificate
     witnesses: int
     quorum: int
-    told: Told
-    trusted: Standing | None
+    claim: CheckedClaim
+    trusted: TrustState | None
     recovery: RecoveryFile | None = None
 
     @property
@@ -62,7 +62,7 @@ class Proven:
     @property
     def sentences(self) -> tuple[str, ...]:
         """What is proven, for a person."""
-        return (*self.told.statements, *self._epoch)
+        return (*self.claim.statements, *self._epoch)
 
     @property
     def not_proven(self) -> tuple[str, ...]:
@@ -70,7 +70,7 @@ class Proven:
         newest = time_text(max(seconds for _, seconds in self.signers) * 1_000_000)
         height = self.certificate.checkpoint.height
         return (
-            *self.told.not_proven,
+            *self.claim.not_proven,
             f"what came after height {height}, the newest that was signed, last at {newest}",
             f"anything, if {self._conspiracy} of these witnesses or more lied together",
         )
@@ -108,9 +108,9 @@ class Proven:
             ],
             "quorum": self.quorum,
             "witnesses": self.witnesses,
-            "height": self.told.header.height,
-            "block_time_us": self.told.header.time_us,
+            "height": self.claim.header.height,
+            "block_time_us": self.claim.header.time_us,
             "statements": list(self.sentences),
             "not_proven": list(self.not_proven),
-            "facts": self.told.facts,
+            "facts": self.claim.facts,
         }

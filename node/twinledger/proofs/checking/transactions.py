@@ -11,15 +11,15 @@ from twinledger.ledger.trees.history_proof import decode_way
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import check_leaf
 from twinledger.proofs.checking.rendering import time_text
-from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import included, refusing
 from twinledger.proofs.checking.twins import AGREED
-from twinledger.proofs.claims import ShownOutcome, TransactionClaim
+from twinledger.proofs.claims import OutcomeProof, TransactionClaim
 
 _WHY = "why it was rejected: no hash covers the error's code"
 
 
-def check_transaction(claim: TransactionClaim, head: Checkpoint) -> Told:
+def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim:
     """That a block holds a transaction, and what became of it."""
     header = included(head, claim.block)
     receipt, authors = check_outcome(header, claim)
@@ -39,11 +39,11 @@ def check_transaction(claim: TransactionClaim, head: Checkpoint) -> Told:
             for e in receipt.events
         ],
     }
-    return Told(header, said, (AGREED,) if receipt.committed else (AGREED, _WHY), facts)
+    return CheckedClaim(header, said, (AGREED,) if receipt.committed else (AGREED, _WHY), facts)
 
 
 def check_outcome(
-    header: BlockHeader, shown: TransactionClaim | ShownOutcome
+    header: BlockHeader, shown: TransactionClaim | OutcomeProof
 ) -> tuple[Receipt, tuple[str, ...]]:
     """A transaction and its receipt under a block's roots; the receipt and the authors.
 

@@ -13,8 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from twinledger.consortium.files.genesis import chain_id_of_body
-from twinledger.consortium.files.genesis_reader import read_genesis
+from twinledger.consortium.files.genesis import chain_id_of_body, read_genesis
 from twinledger.consortium.members import Consortium, consortium_hash
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import (
@@ -27,12 +26,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint, head_of, origin_of
 from twinledger.ledger.trees.history_proof import decode_way, verify_consistency, verify_inclusion
-from twinledger.proofs.bundle import ShownChange, ShownHead
-from twinledger.proofs.claims import ShownBlock
+from twinledger.proofs.bundle import ChangeProof, HeadProof
+from twinledger.proofs.claims import BlockProof
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class TrustState:
     """Where a verifier stands.
 
     Attributes:
@@ -60,7 +59,7 @@ class Standing:
         return self.head.size if self.head else 0
 
 
-def at_genesis(body: bytes) -> Standing:
+def at_genesis(body: bytes) -> TrustState:
     """Stands at the beginning of the chain that a genesis body makes.
 
     Raises:
@@ -68,19 +67,19 @@ def at_genesis(body: bytes) -> Standing:
     """
     with refusing(Code.PROOF_MEMBERS):
         _, consortium = read_genesis(body)
-    return Standing(chain_id_of_body(body), None, consortium)
+    return TrustState(chain_id_of_body(body), None, consortium)
 
 
-def after_change(standing: Standing, change: ShownChange) -> Standing:
+def after_change(standing: TrustState, change: ChangeProof) -> TrustState:
     """Follows a change of the witness set, the next one or a later one.
 
     Raises:
         LedgerError: CERTIFICATE_INVALID, QUORUM_MISSING, PROOF_CONSISTENCY, PROOF_INCLUSION,
             PROOF_MEMBERS.
     """
-    shown = ShownHead(change.certificate, change.consistency)
+    shown = HeadProof(change.certificate, change.consistency)
     certificate = certified(standing, shown)
-    header = included(certificate.checkpoint, ShownBlock(change.header, change.path))
+    header = included(certificate.checkpoint, BlockProof(change.header, change.path))
     if certificate.checkpoint.height != header.height:
         raise LedgerError(Code.PROOF_MEMBERS, "the head of a change does not end at its block")
     consortium = read_consortium(header, change.consortium)
@@ -92,7 +91,7 @@ def after_change(standing: Standing, change: ShownChange) -> Standing:
     return replace(standing, head=certificate.checkpoint, consortium=consortium, before=before)
 
 
-def certified(standing: Standing, shown: ShownHead) -> Certificate:
+def certified(standing: TrustState, shown: HeadProof) -> Certificate:
     """Checks a head's certificate, and that it extends the head that the verifier stands at.
 
     Raises:
@@ -103,7 +102,7 @@ def certified(standing: Standing, shown: ShownHead) -> Certificate:
     return certificate
 
 
-def certified_last(standing: Standing, shown: ShownHead, changed: bool) -> Certificate:
+def certified_last(standing: TrustState, shown: HeadProof, changed: bool) -> Certificate:
     """The same for the head that the claim is proven under.
 
     It must lie beyond the last change, whose own head the set before certified. It may be the
@@ -132,14 +131,14 @@ def certified_last(standing: Standing, shown: ShownHead, changed: bool) -> Certi
     return certificate
 
 
-def _is_trusted_head(standing: Standing, shown: ShownHead) -> bool:
+def _is_trusted_head(standing: TrustState, shown: HeadProof) -> bool:
     try:
         return not shown.consistency and head_of(shown.certificate) == standing.head
     except LedgerError:
         return False
 
 
-def included(head: Checkpoint, shown: ShownBlock) -> BlockHeader:
+def included(head: Checkpoint, shown: BlockProof) -> BlockHeader:
     """Checks that a head's tree holds a block's header at its height.
 
     Raises:

@@ -19,15 +19,15 @@ from twinledger.ledger.operations import Section
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import plural, time_text
-from twinledger.proofs.checking.result import Told
+from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import included, read_consortium, refusing
 from twinledger.proofs.claims import (
     AbsentClaim,
     HeadClaim,
     PropertyClaim,
-    ShownTwin,
     SilenceClaim,
     TwinClaim,
+    TwinProof,
 )
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import twin_key
@@ -38,7 +38,7 @@ AGREED = "that what was reported is true: the ledger agreed on who signed it, no
 OTHERS_HIDDEN = "anything about the twin's other properties and relationships"
 
 
-def check_head(claim: HeadClaim, head: Checkpoint) -> Told:
+def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
     """The head, its newest block, and the consortium after it."""
     header = included(head, claim.block)
     if header.height != head.height:
@@ -56,19 +56,19 @@ def check_head(claim: HeadClaim, head: Checkpoint) -> Told:
         "set_number": consortium.set_number,
         "epoch": consortium.epoch,
     }
-    return Told(header, said, (), facts)
+    return CheckedClaim(header, said, (), facts)
 
 
-def check_twin(claim: TwinClaim, head: Checkpoint) -> Told:
+def check_twin(claim: TwinClaim, head: Checkpoint) -> CheckedClaim:
     """A whole twin."""
     header, twin, shown = whole_twin(claim.id, claim.twin, claim.leaves, head)
     count = f"{plural(len(shown['properties']), 'property', 'properties')} and "
     count += plural(len(shown["relationships"]), "relationship", "relationships")
     said = (*introduced(header, twin), f"It had exactly {count}: they are all in this file.")
-    return Told(header, said, (AGREED,), {"twin": {**twin_facts(twin), **shown}})
+    return CheckedClaim(header, said, (AGREED,), {"twin": {**twin_facts(twin), **shown}})
 
 
-def check_property(claim: PropertyClaim, head: Checkpoint) -> Told:
+def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
     """One property or relationship of a twin, or that there is none."""
     header, twin = shown_twin(claim.id, claim.twin, head)
     with refusing(Code.PROOF_PROPERTY):
@@ -84,7 +84,7 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> Told:
     had = "had nothing" if shown is None else "had this"
     said = (*introduced(header, twin), f"At exactly {names.quoted(key)} it {had}.")
     facts = {"twin": twin_facts(twin), "key": key}
-    return Told(header, said, (AGREED, OTHERS_HIDDEN), {**facts, "leaf": shown})
+    return CheckedClaim(header, said, (AGREED, OTHERS_HIDDEN), {**facts, "leaf": shown})
 
 
 def _check_leaf_key(key: bytes) -> None:
@@ -100,7 +100,7 @@ def _check_leaf_key(key: bytes) -> None:
         raise LedgerError(Code.PROOF_PROPERTY, f"no twin has anything at {names.quoted(key)}")
 
 
-def check_absent(claim: AbsentClaim, head: Checkpoint) -> Told:
+def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:
     """That there was no such twin."""
     header = included(head, claim.block)
     with refusing(Code.PROOF_STATE):
@@ -108,10 +108,10 @@ def check_absent(claim: AbsentClaim, head: Checkpoint) -> Told:
         verify_absence(header.state_root, key, StateProof.decode(claim.proof))
     said = (f"{_after(header)} there was no twin {claim.id}.",)
     later = "that there was none before, or came none later"
-    return Told(header, said, (later,), {"twin_id": claim.id})
+    return CheckedClaim(header, said, (later,), {"twin_id": claim.id})
 
 
-def check_silence(claim: SilenceClaim, head: Checkpoint) -> Told:
+def check_silence(claim: SilenceClaim, head: Checkpoint) -> CheckedClaim:
     """That a twin had no update between two blocks."""
     first_header, first = shown_twin(claim.id, claim.first, head)
     header, last = shown_twin(claim.id, claim.last, head)
@@ -125,10 +125,10 @@ def check_silence(claim: SilenceClaim, head: Checkpoint) -> Told:
     )
     facts = {"twin": twin_facts(last), "from_height": first_header.height}
     unsent = "that nothing happened to the thing itself, or that nobody tried to report"
-    return Told(header, said, (unsent,), {**facts, "to_height": header.height})
+    return CheckedClaim(header, said, (unsent,), {**facts, "to_height": header.height})
 
 
-def shown_twin(twin_id: str, shown: ShownTwin, head: Checkpoint) -> tuple[BlockHeader, Twin]:
+def shown_twin(twin_id: str, shown: TwinProof, head: Checkpoint) -> tuple[BlockHeader, Twin]:
     """A twin's record under the state root of a block that the head holds.
 
     Raises:
@@ -143,7 +143,7 @@ def shown_twin(twin_id: str, shown: ShownTwin, head: Checkpoint) -> tuple[BlockH
 
 
 def whole_twin(
-    twin_id: str, shown: ShownTwin, disclosed: tuple[Any, ...], head: Checkpoint
+    twin_id: str, shown: TwinProof, disclosed: tuple[Any, ...], head: Checkpoint
 ) -> tuple[BlockHeader, Twin, dict[str, Any]]:
     """A twin with all leaves of its tree, told for programs.
 

@@ -16,7 +16,7 @@ from tests.unit.consortium.heads.world import (
     now_us,
     signed,
 )
-from twinledger.consortium.heads.restoring import Kept, restore
+from twinledger.consortium.heads.restoring import StoredHeads, restore
 from twinledger.consortium.witnesses import WitnessSet
 from twinledger.ledger.heads.evidence import SignedHead, check_evidence
 
@@ -123,7 +123,7 @@ def test_who_was_found_out_escapes_by_no_other_key_also_after_a_restart():
     before = Honest.start(0, HERE, FOUR, size=9)
     passed_on(before, head(OLD, HERE, 8), head(OLD, ELSEWHERE, 7))
     assert [each.public_key for each in before.evidence] == [key_of(OLD).public_key]
-    kept = Kept(
+    kept = StoredHeads(
         signed=None,
         endorsed=ENDORSED.get,
         first=FOUR,

@@ -26,7 +26,7 @@ from tests.unit.consortium.heads.world import (
     witnesses,
 )
 from twinledger.consortium.heads.own_heads import OwnHeads
-from twinledger.consortium.heads.restoring import Kept, restore
+from twinledger.consortium.heads.restoring import StoredHeads, restore
 from twinledger.consortium.witnesses import (
     Certificate,
     WitnessSet,
@@ -87,7 +87,9 @@ class Follower:
         tree = Branch(branch)
         tree.grow(max(1, node.branch.size - 1))
         own = OwnHeads(ORIGIN, tree.history, tree.size)
-        kept = Kept(signed=node.keeper.signing.signed, endorsed=ENDORSED.get, first=self._set)
+        kept = StoredHeads(
+            signed=node.keeper.signing.signed, endorsed=ENDORSED.get, first=self._set
+        )
         self.node = None  # unless what it signed is on that chain
         self.node = Honest(self.number, tree, restore(own, kept, now_us))
 

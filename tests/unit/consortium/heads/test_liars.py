@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.consortium.heads.world import Branch, Honest, World, name_of, signed, witnesses
-from twinledger.consortium.heads.checks import Purpose
+from twinledger.consortium.heads.claims import Purpose
 
 FOUR = witnesses(0, 1, 2, 3)
 

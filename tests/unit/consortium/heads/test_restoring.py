@@ -15,7 +15,7 @@ from tests.unit.consortium.heads.world import (
     signed,
 )
 from twinledger.consortium.heads.own_heads import OwnHeads
-from twinledger.consortium.heads.restoring import Kept, restore
+from twinledger.consortium.heads.restoring import StoredHeads, restore
 from twinledger.consortium.witnesses import certify, check_certificate
 from twinledger.ledger.heads.endorsement import Endorsement
 
@@ -31,7 +31,7 @@ def restored(size: int, **kept: object) -> Honest:
     branch.grow(size)
     own = OwnHeads(ORIGIN, branch.history, size)
     fields = {"signed": None, "endorsed": ENDORSED.get, "first": FOUR} | kept
-    return Honest(0, branch, restore(own, Kept(**fields), now_us))  # type: ignore[arg-type]
+    return Honest(0, branch, restore(own, StoredHeads(**fields), now_us))  # type: ignore[arg-type]
 
 
 def test_a_node_goes_on_signing_above_what_it_signed():

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 
 from tests.unit.ledger.trees import MemoryHistory
-from twinledger.consortium.heads import Found, HeadKeeper
+from twinledger.consortium.heads import Findings, HeadKeeper
 from twinledger.consortium.heads.gathering import Gathering
 from twinledger.consortium.heads.own_heads import OwnHeads
 from twinledger.consortium.heads.signing import Signing
@@ -138,7 +138,7 @@ class Honest:
         while (check := self.keeper.next_check()) is not None:
             self.take(self.keeper.checked(check, check.run()))
 
-    def take(self, found: Found) -> None:
+    def take(self, found: Findings) -> None:
         if found.certificate is not None:
             self.certificates.append(found.certificate)
         if found.contrary is not None:

@@ -27,9 +27,8 @@ from twinledger.consortium.governed import (
     next_step,
 )
 from twinledger.consortium.members import Admin
-from twinledger.consortium.recovery.conflict import double_signers
 from twinledger.consortium.recovery.file import RecoveryFile
-from twinledger.consortium.recovery.judging import judge, judge_content, missing
+from twinledger.consortium.recovery.judging import double_signers, judge, judge_content, missing
 from twinledger.consortium.recovery.opening import (
     configuration_of,
     load_recovery,

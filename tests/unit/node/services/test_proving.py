@@ -305,13 +305,13 @@ def test_a_claim_comes_with_the_newest_head_that_it_is_made_under(ledger: Ledger
     message.with_head = True
     answer = ledger.answer(AUDITOR, message)
     head = light_client.follow(answer.bundle, ledger.genesis.chain_id, None)
-    claim, told = light_client.claimed(answer.claim, head)
+    claim, told = light_client.check_bare_claim(answer.claim, head)
     assert (claim.kind, told.header.height) == ("twin", head.size - 1)
     # From there on, too.
     message.trusted_size = head.size
     answer = ledger.answer(AUDITOR, message)
     assert light_client.follow(answer.bundle, ledger.genesis.chain_id, head) == head
-    assert light_client.claimed(answer.claim, head)[0] == claim
+    assert light_client.check_bare_claim(answer.claim, head)[0] == claim
 
 
 @pytest.mark.parametrize("question", [ask.twin("nobody"), ask.twin("pump-7"), ask.absent("open-1")])

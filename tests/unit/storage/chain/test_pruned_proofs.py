@@ -64,7 +64,7 @@ def prove(chain: Chain, request: pb.ProveRequest) -> bytes:
 
 
 def told(chain: Chain, request: pb.ProveRequest) -> dict[str, Any]:
-    return dict(verify(prove(chain, request), chain.genesis.chain_id).told.facts)
+    return dict(verify(prove(chain, request), chain.genesis.chain_id).claim.facts)
 
 
 def passport(**claim: Any) -> pb.ProveRequest:
@@ -91,7 +91,7 @@ def test_a_passport_still_proves_count_and_order_and_marks_what_is_gone(
 
 def test_a_passport_with_what_is_gone_says_so_in_words(chain: Chain) -> None:
     proven = verify(prove(chain, passport()), chain.genesis.chain_id)
-    count = sum(each["pruned"] for each in proven.told.facts["updates"])
+    count = sum(each["pruned"] for each in proven.claim.facts["updates"])
     assert f"The content of {count} updates is PRUNED." in proven.sentences
 
 
