@@ -5,13 +5,13 @@ proof.save("pump-7.proof")
 """
 
 import os
-import stat
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from twinledger.client.building import request
+from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.transaction import transaction_id
@@ -174,16 +174,8 @@ class Proof:
         target = Path(path).resolve()
         if target.exists() and not target.is_file():
             Path(path).write_bytes(self.raw)  # a pipe or a terminal
-            return
-        fresh = target.with_name(target.name + ".new")
-        try:
-            fresh.write_bytes(self.raw)
-            if target.exists():
-                fresh.chmod(stat.S_IMODE(target.stat().st_mode))
-            fresh.replace(target)
-        except OSError:
-            fresh.unlink(missing_ok=True)
-            raise
+        else:
+            durable.replace(target, self.raw)
 
     @property
     def trusted_head(self) -> TrustedHead | None:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, TypeAlias
 
+from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose, StoredKey
 from twinledger.ledger.keys import SigningKey
@@ -109,12 +110,7 @@ def write_key(path: Path, key: StoredKey, passphrase: bytes | None = None) -> No
     text = (key if passphrase is None else key.sealed(passphrase)).encode()
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        # Created with its final mode: there is no moment at which others could open it.
-        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _FILE_MODE)
-        with os.fdopen(descriptor, "w", encoding="utf-8") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
+        durable.create(path, text.encode(), _FILE_MODE)
     except FileExistsError as error:
         raise unusable(path, "it exists, and keys are never overwritten") from error
     except OSError as error:

@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.consortium.files.genesis import Genesis
-from twinledger.credentials.atomic_file import replace_file
+from twinledger.consortium.nodes import Node
+from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import Code, LedgerError
 
 _TOP: Final = frozenset({"chain_id", "first_node", "height", "insecure", "key", "nodes"})
@@ -37,6 +38,12 @@ class TrustedNode:
     client_address: str
     peer_address: str
     certificates: tuple[bytes, ...]
+
+    @classmethod
+    def of(cls, record: Node) -> "TrustedNode":
+        """Returns the profile entry for a node's record on the ledger."""
+        certificates = tuple(each.der for each in record.certificates)
+        return cls(record.node_id, record.client_address, record.peer_address, certificates)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,15 +84,7 @@ class Profile:
     @classmethod
     def of_genesis(cls, genesis: Genesis, *, insecure: bool = False) -> "Profile":
         """The nodes that a genesis file names: whom to trust before anything has happened."""
-        nodes = tuple(
-            TrustedNode(
-                record.node_id,
-                record.client_address,
-                record.peer_address,
-                tuple(each.der for each in record.certificates),
-            )
-            for _, record in genesis.nodes
-        )
+        nodes = tuple(TrustedNode.of(record) for _, record in genesis.nodes)
         return cls(genesis.chain_id, nodes, insecure=insecure)
 
     def save(self, path: str | Path) -> None:
@@ -98,10 +97,7 @@ class Profile:
         inside = self.key is not None and self.key.is_relative_to(folder)
         # A key beside the file is found there wherever both are moved to.
         kept = replace(self, key=self.key.relative_to(folder)) if inside and self.key else self
-        try:
-            replace_file(Path(path), kept.to_toml().encode())
-        except OSError as error:
-            raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
+        replace_file(Path(path), kept.to_toml().encode())
 
     def to_toml(self) -> str:
         """The file's text."""

@@ -27,6 +27,7 @@ from twinledger.devnet.layout import (
     node_keys_folder,
     profile_path,
 )
+from twinledger.files.user_files import errors_naming, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer
@@ -86,7 +87,7 @@ def create(
         for member in _member_names(node_count)
     )
     genesis = _genesis(path, name, nodes)
-    genesis_path(path).write_bytes(genesis.raw)
+    write_new_file(genesis_path(path), genesis.raw)
     settings = {**(settings or {}), "transport": {"insecure": insecure}}
     for node in nodes:
         _make_node(path, node, genesis.raw, settings)
@@ -103,10 +104,8 @@ def _claim(path: Path) -> None:
         raise LedgerError(Code.CONFIG_INVALID, f"{path} holds a devnet already")
     if path.exists() and any(path.iterdir()):
         raise LedgerError(Code.CONFIG_INVALID, f"{path} is not empty and holds no devnet")
-    try:
+    with errors_naming(path):
         path.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
 
 
 def _member_names(count: int) -> list[str]:
@@ -149,7 +148,7 @@ def _make_node(path: Path, node: NodeEntry, raw: bytes, settings: Settings) -> N
         "listen": {"client": node.client_address, "peer": node.peer_address},
         **settings,
     }
-    (folder / "node.toml").write_text(toml_of(sections), encoding="utf-8")
+    write_new_file(folder / "node.toml", toml_of(sections).encode())
 
 
 def toml_of(sections: Settings) -> str:

@@ -19,6 +19,7 @@ from typing import Any, Final
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
+from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import Code, LedgerError
 
 FORMAT: Final = 1
@@ -114,7 +115,7 @@ class Layout:
             "chain_id": self.chain_id.hex(),
             "nodes": [asdict(node) for node in self.nodes],
         }
-        (self.path / FILE_NAME).write_text(json.dumps(content, indent=2) + "\n", encoding="utf-8")
+        replace_file(self.path / FILE_NAME, (json.dumps(content, indent=2) + "\n").encode())
 
     @classmethod
     def load(cls, path: str | Path) -> "Layout":

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from twinledger.cli.shell.files import write_new_file
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.members import Admin, Member
 from twinledger.credentials.node_keys import NodeKeys
+from twinledger.files.user_files import write_new_file
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName

@@ -5,13 +5,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TypeAlias
 
-from twinledger.cli.shell.files import read_file
 from twinledger.client.connection.nodes import Endpoint
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports
+from twinledger.files import durable
+from twinledger.files.user_files import errors_naming, read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.configuration import load
@@ -58,13 +59,11 @@ def make_node_folder(
     check_public_keys(folder / "keys", record)
     line = f"join = {json.dumps(str(join.resolve()))}\n" if join else ""
     text = config_text(record, listen, line)
-    try:
+    with errors_naming(folder):
         folder.mkdir(parents=True, exist_ok=True)
-        (folder / "genesis.json").write_bytes(raw)
+        durable.replace(folder / "genesis.json", raw)
         DataFolder.create(folder / "data", raw, NodeId(node_id))
-        config.write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{folder}: {error.strerror}") from error
+        durable.create(config, text.encode())
     return config
 
 

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from twinledger.cli.shell.files import read_file, write_new_file
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis
@@ -16,6 +15,7 @@ from twinledger.consortium.recovery.judging import judge, judge_content
 from twinledger.consortium.recovery.statement import LOG_LINE, SignedStatement, build_statement
 from twinledger.credentials.key_files import AskPassphrase
 from twinledger.credentials.node_keys import check_public_keys, newest_log_key
+from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import MessageSigner
 from twinledger.maintenance.joining import JOIN_FILE

@@ -2,6 +2,7 @@
 
 import errno
 import json
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -60,12 +61,11 @@ def test_where_there_is_no_room_an_older_proof_stays_as_it_was(
     out = tmp_path / "a.proof"
     out.write_bytes(b"an older one")
 
-    def begun(path: Path, content: bytes) -> int:
-        path.open("wb").close()
+    def disk_full(_descriptor: int) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
     with monkeypatch.context() as full:
-        full.setattr(Path, "write_bytes", begun)
+        full.setattr(os, "fsync", disk_full)
         done = talk("twin", "prove", "pump-7", "--out", out)
     assert done.exit_code == 1
     assert "No space left on device" in done.stderr

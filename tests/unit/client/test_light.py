@@ -22,7 +22,7 @@ from twinledger.client.proofs import TrustedHead
 from twinledger.client.reading import head_file as head_file_module
 from twinledger.client.reading import light as light_module
 from twinledger.client.reading.head_file import HeadFile
-from twinledger.credentials.atomic_file import replace_file
+from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.checkpoint import head_of
 from twinledger.ledger.heads.note import NoteLine, SignedNote
@@ -322,7 +322,7 @@ def test_a_write_that_is_cut_short_leaves_the_old_file_whole(tmp_path, monkeypat
     file.keep(*proof(4))
     before = file.path.read_bytes()
     with monkeypatch.context() as broken:
-        broken.setattr("twinledger.credentials.atomic_file.os.fsync", _disk_full)
+        broken.setattr("twinledger.files.durable.os.fsync", _disk_full)
         with refused(Code.CONFIG_INVALID, "No space left"):
             file.keep(*proof(9))
     assert file.path.read_bytes() == before

@@ -15,8 +15,8 @@ from tests.unit.storage.power import flip_bit
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import CONSORTIUM_KEY
+from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk import durable_file
 from twinledger.storage.disk.failure import StorageFailure
 from twinledger.storage.disk.room import DiskRoom
 from twinledger.storage.folder import data_folder as data_folder_module
@@ -131,13 +131,13 @@ def test_a_folder_that_could_not_be_finished_leaves_nothing(
 
 def test_every_new_name_is_synced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     synced = list[Path]()
-    real = durable_file.sync_directory
+    real = durable.sync_directory
 
     def noting(path: Path) -> None:
         synced.append(path)
         real(path)
 
-    monkeypatch.setattr(durable_file, "sync_directory", noting)
+    monkeypatch.setattr(durable, "sync_directory", noting)
     monkeypatch.setattr(data_folder_module, "sync_directory", noting)
     DataFolder.create(tmp_path / "a" / "b", GENESIS, NodeId("x"), reserve_bytes=RESERVE)
     assert synced[:2] == [tmp_path / "a", tmp_path]

@@ -12,7 +12,6 @@ from twinledger.cli.consortium.rendering import basis_json, print_basis
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.extras import load_part
-from twinledger.cli.shell.files import replace_file
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
@@ -20,6 +19,7 @@ from twinledger.client import Consortium, Identity, Ledger, Member, Profile
 from twinledger.client.reading.proven_records import consortium_of
 from twinledger.client.records.governance import Governed
 from twinledger.credentials.certificates import fingerprint
+from twinledger.files.user_files import replace_file
 
 _JOIN_EXAMPLE = """
 twinledger consortium join init D --member utility --node utility-1 \\

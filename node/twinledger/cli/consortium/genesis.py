@@ -11,7 +11,6 @@ import click
 
 from twinledger.cli.consortium.join_files import read_join_file
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.files import read_file, replace_file, write_new_file
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase
@@ -19,6 +18,7 @@ from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.rules import RULE_RANGES, Rules
+from twinledger.files.user_files import read_file, replace_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES, Limits
 from twinledger.ledger.names import IdentityName

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from twinledger.cli.shell.files import read_file
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.credentials.transport_certificates import check
+from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code
 
 

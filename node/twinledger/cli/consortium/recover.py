@@ -9,7 +9,6 @@ from twinledger.cli.consortium.join_files import read_join_file
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.extras import load_part
 from twinledger.cli.shell.failures import failures_told
-from twinledger.cli.shell.files import read_file, replace_file, write_new_file
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.passphrases import ask_passphrase
@@ -19,6 +18,7 @@ from twinledger.consortium.recovery.file import RecoveryFile, draft
 from twinledger.consortium.recovery.judging import double_signers, judge, judge_content, missing
 from twinledger.consortium.recovery.statement import SignedStatement
 from twinledger.credentials.profile import TrustedNode
+from twinledger.files.user_files import read_file, replace_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer

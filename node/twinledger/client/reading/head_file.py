@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from twinledger.credentials.atomic_file import replace_file
+from twinledger.files.user_files import errors_naming, replace_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.verify import trusted_head
@@ -57,13 +57,10 @@ class HeadFile:
         Raises:
             LedgerError: CONFIG_INVALID when it cannot be written; as `load` does.
         """
-        try:
-            with _alone(self.path.parent):
-                kept = self.load(standing.chain_id)
-                if kept is None or kept.size < standing.size:
-                    replace_file(self.path, raw)
-        except OSError as error:
-            raise LedgerError(Code.CONFIG_INVALID, f"{self.path}: {error.strerror}") from error
+        with errors_naming(self.path), _alone(self.path.parent):
+            kept = self.load(standing.chain_id)
+            if kept is None or kept.size < standing.size:
+                replace_file(self.path, raw)
 
 
 @contextmanager

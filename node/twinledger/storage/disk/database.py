@@ -13,8 +13,8 @@ from typing import Any, Final
 
 import plyvel
 
+from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk.durable_file import sync_directory
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure, damaged, os_failure
 
 Changes = Iterable[tuple[bytes, bytes | None]]

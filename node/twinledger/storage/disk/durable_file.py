@@ -1,8 +1,8 @@
 """Small files that are on the disk when the call returns, directory entry included."""
 
-import os
 from pathlib import Path
 
+from twinledger.files import durable
 from twinledger.storage.disk.failure import os_failure
 
 
@@ -12,14 +12,8 @@ def write_durably(path: Path, content: bytes) -> None:
     Raises:
         StorageFailure: the disk refused.
     """
-    fresh = path.with_name(path.name + ".new")
     try:
-        with fresh.open("wb") as file:
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-        fresh.replace(path)
-        sync_directory(path.parent)
+        durable.replace(path, content, sole_writer=True)
     except OSError as error:
         raise os_failure(f"write {path.name}", error) from error
 
@@ -40,16 +34,3 @@ def share_file(path: Path, target: Path) -> None:
         except OSError as error:
             raise os_failure(f"read {path.name}", error) from error
         write_durably(target, content)
-
-
-def sync_directory(path: Path) -> None:
-    """Make the names in a directory durable: an fsync of a new file does not promise its name.
-
-    Raises:
-        OSError: the disk refused.
-    """
-    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from twinledger.storage.disk.durable_file import sync_directory
+from twinledger.files.durable import sync_directory
 from twinledger.storage.disk.failure import os_failure
 
 RESERVE_BYTES: Final = 64 << 20

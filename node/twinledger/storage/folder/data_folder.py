@@ -30,9 +30,10 @@ from typing import Self
 
 from twinledger.consensus import Index, NodeId
 from twinledger.consortium.files.genesis import Genesis, chain_id
+from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.chain.store import KEPT_HEIGHTS, ChainStore
-from twinledger.storage.disk.durable_file import sync_directory, write_durably
+from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import damaged, os_failure
 from twinledger.storage.disk.room import (
     MIN_FREE_BYTES,

@@ -21,9 +21,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Self
 
+from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.storage.disk.durable_file import sync_directory, write_durably
+from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import damaged
 from twinledger.storage.disk.two_slots import TwoSlots
 

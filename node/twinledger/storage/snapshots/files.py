@@ -18,8 +18,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk.durable_file import share_file, sync_directory, write_durably
+from twinledger.storage.disk.durable_file import share_file, write_durably
 from twinledger.storage.disk.failure import os_failure
 from twinledger.storage.snapshots.format import (
     Manifest,

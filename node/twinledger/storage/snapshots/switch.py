@@ -15,8 +15,9 @@ from typing import Final
 from twinledger.consensus import Index, Term
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.execution.execute import genesis_block
+from twinledger.files.durable import sync_directory
 from twinledger.storage.chain.reader import NoBodies
-from twinledger.storage.disk.durable_file import sync_directory, write_durably
+from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import damaged, os_failure
 from twinledger.storage.log.records import Position
 from twinledger.storage.log.store import LogStore

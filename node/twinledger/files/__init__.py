@@ -1,0 +1,8 @@
+"""Writes whole files so that a crash or a power cut never leaves half of one.
+
+All code that creates or replaces a small file goes through this package. It knows nothing about
+the content of a file.
+
+Read in this order: ``durable`` (the writing and syncing; raises OSError), then ``user_files`` (the
+same for files that a user names; raises LedgerError).
+"""

@@ -1,0 +1,76 @@
+"""Creates and replaces files. When a call returns, the content and the name are on the disk."""
+
+import os
+import stat
+from contextlib import suppress
+from pathlib import Path
+
+
+def create(path: Path, content: bytes, mode: int = 0o644) -> None:
+    """Writes a new file, and never overwrites one. A failed write leaves no file behind.
+
+    The file has `mode` (less the umask) from the start, so others can never open a private one.
+
+    Raises:
+        OSError: FileExistsError if the name is in use; any other if the disk refused.
+    """
+    _write(path, content, os.O_EXCL, mode)
+    sync_directory(path.parent)
+
+
+def replace(path: Path, content: bytes, *, sole_writer: bool = False) -> None:
+    """Writes a file atomically: readers, also after a power cut, see the old or the new content.
+
+    An existing file keeps its permissions.
+
+    Args:
+        path: The file, which need not exist.
+        content: Its new content.
+        sole_writer: Whether no other process can write this file at the same time. The temporary
+            file is then always NAME.new, so that crashes cannot leave more than one behind.
+
+    Raises:
+        OSError: the disk refused.
+    """
+    name = f"{path.name}.new" if sole_writer else f".{path.name}.{os.urandom(8).hex()}"
+    temporary = path.with_name(name)
+    _write(temporary, content, os.O_TRUNC if sole_writer else os.O_EXCL, 0o666)
+    try:
+        with suppress(FileNotFoundError):
+            temporary.chmod(stat.S_IMODE(path.stat().st_mode))
+        temporary.replace(path)
+    except BaseException:
+        _discard(temporary)
+        raise
+    sync_directory(path.parent)
+
+
+def sync_directory(path: Path) -> None:
+    """Makes the names in a directory durable; the fsync of a new file does not cover its name.
+
+    Raises:
+        OSError: the disk refused.
+    """
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _write(path: Path, content: bytes, flags: int, mode: int) -> None:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | flags, mode)
+    try:
+        with os.fdopen(descriptor, "wb") as file:
+            file.write(content)
+            file.flush()
+            os.fsync(descriptor)
+    except BaseException:
+        _discard(path)
+        raise
+
+
+def _discard(path: Path) -> None:
+    # The caller must see the error of the write, not that of the clean-up.
+    with suppress(OSError):
+        path.unlink()
