@@ -72,7 +72,7 @@ if TYPE_CHECKING:
     from twinledger.client.sending.transactions import SignedTransaction
     from twinledger.client.sending.window import Outcome
     from twinledger.client.twins import Direction
-    from twinledger.client.values import PropertyValue, Value
+    from twinledger.client.wire import PropertyValue, Value
     from twinledger.credentials.identity import Identity
     from twinledger.credentials.profile import Profile, TrustedNode
     from twinledger.ledger.access import Effect, Permission
@@ -170,7 +170,7 @@ _HOMES: Final = {
         "Origin Property Relationship Trace TracedRelationship TracedTwin Twin TwinUpdate"
     ),
     "twinledger.client.twins": "Direction",
-    "twinledger.client.values": "PropertyValue Value",
+    "twinledger.client.wire": "PropertyValue Value",
     "twinledger.client.sending.window": "Outcome",
     "twinledger.ledger.access": "Effect Permission",
     "twinledger.ledger.canonical": "Timestamp",

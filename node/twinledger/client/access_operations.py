@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from twinledger.client.building import checked
-from twinledger.client.values import microseconds
+from twinledger.client.wire import microseconds
 from twinledger.ledger.access import Effect, Permission
 from twinledger.v1 import access_pb2, operation_pb2
 

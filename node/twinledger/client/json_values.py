@@ -16,7 +16,7 @@ import binascii
 import json
 from typing import Any, Final
 
-from twinledger.client.values import PropertyValue
+from twinledger.client.wire import PropertyValue
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 

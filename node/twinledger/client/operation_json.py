@@ -20,7 +20,7 @@ from twinledger.client.access_json import (
 from twinledger.client.json_values import value_from_json, value_to_json
 from twinledger.client.message_json import fill_from_json, message_to_json
 from twinledger.client.operations import Change, Operation
-from twinledger.client.values import from_message
+from twinledger.client.wire import from_message
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.operations import Role, Section
 from twinledger.v1 import operation_pb2

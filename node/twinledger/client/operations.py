@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import TypeAlias
 
 from twinledger.client.building import checked
-from twinledger.client.values import Value, microseconds, to_message
+from twinledger.client.wire import Value, microseconds, to_message
 from twinledger.ledger.governance_operations import KeyEndorsement
 from twinledger.ledger.operations import Role, Section
 from twinledger.v1 import operation_pb2

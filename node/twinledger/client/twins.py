@@ -10,7 +10,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.reads import Reads
 from twinledger.client.records.receipts import Receipt
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
-from twinledger.client.values import Value
+from twinledger.client.wire import Value
 from twinledger.v1 import twin_service_pb2
 
 _PAGE_SIZE = 500

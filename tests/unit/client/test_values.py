@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from twinledger.client import Code, LedgerError, Timestamp
 from twinledger.client.json_values import parse_json, value_from_json, value_to_json
-from twinledger.client.values import from_message, microseconds, to_message
+from twinledger.client.wire import from_message, microseconds, to_message
 
 PLAIN = (
     st.none()

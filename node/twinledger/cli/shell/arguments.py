@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from twinledger.client.json_values import parse_json, value_from_json
-from twinledger.client.values import PropertyValue, microseconds
+from twinledger.client.wire import PropertyValue, microseconds
 from twinledger.ledger.errors import Code, LedgerError
 
 

@@ -30,7 +30,7 @@ from twinledger.client.sending.many import ManyItem
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import Outcome
 from twinledger.client.twins import Direction, Twins
-from twinledger.client.values import Value
+from twinledger.client.wire import Value
 from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile

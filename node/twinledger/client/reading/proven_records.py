@@ -12,7 +12,7 @@ from twinledger.client.records.chain import Block
 from twinledger.client.records.consortium import Consortium, Member, NodeRecord
 from twinledger.client.records.receipts import Cursor, Receipt, ReceiptEvent
 from twinledger.client.records.twins import Origin, Property, Relationship, Twin
-from twinledger.client.values import PropertyValue
+from twinledger.client.wire import PropertyValue
 from twinledger.consortium import members
 from twinledger.ledger import receipt as ledger_receipt
 from twinledger.ledger.canonical import decode
