@@ -19,9 +19,8 @@ from typing import Final
 import click
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, member
-from twinledger.client import access_operations as access
 from twinledger.client import operations as op
-from twinledger.client.governance_operations import propose, rotate_key, update_node, vote
+from twinledger.client.operations import propose, rotate_key, update_node, vote
 from twinledger.consensus import EntryKind
 from twinledger.consortium.identities import endorse_admin
 from twinledger.consortium.members import Admin, Member, load_consortium
@@ -122,8 +121,8 @@ def _in_full_tree(number: int) -> Operation:
 
 
 def _put_rule(number: int) -> Operation:
-    rule = access.rule(_RULE.subject.text, [_RULE.permissions], path=_RULE.path)
-    return access.put_rule(_twin(number), rule)
+    rule = op.rule(_RULE.subject.text, [_RULE.permissions], path=_RULE.path)
+    return op.put_rule(_twin(number), rule)
 
 
 POLICIES: Final = Attack("put a rule", _many(_put_rule, 20))
@@ -164,19 +163,17 @@ TWINS: Final = (
     Attack(
         "put and delete a sign-off",
         lambda n: [
-            access.delete_rule(_twin(n), _RULE.subject.text, path=_RULE.path),
-            access.put_sign_off(
-                _twin(n), access.sign_off(1, ["member:utility"], [Permission.TRANSFER])
-            ),
-            access.delete_sign_off(_twin(n)),
+            op.delete_rule(_twin(n), _RULE.subject.text, path=_RULE.path),
+            op.put_sign_off(_twin(n), op.sign_off(1, ["member:utility"], [Permission.TRANSFER])),
+            op.delete_sign_off(_twin(n)),
             _put_rule(n),
         ],
     ),
     Attack(
         "transfer to and fro",
         lambda n: [
-            access.transfer_twin(_twin(n), _NAMES[1]),
-            access.transfer_twin(_twin(n), "utility"),
+            op.transfer_twin(_twin(n), _NAMES[1]),
+            op.transfer_twin(_twin(n), "utility"),
         ],
         lambda _: [ADMIN, _STRANGERS[0]],
     ),

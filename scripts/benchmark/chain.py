@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from twinledger.client import operations as op
-from twinledger.client.governance_operations import update_node
+from twinledger.client.operations import update_node
 from twinledger.consensus import (
     Configuration,
     Entry,

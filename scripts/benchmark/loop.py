@@ -26,13 +26,14 @@ from scripts.benchmark import crowd
 from scripts.benchmark.held_node import TURNS
 from scripts.benchmark.load import Measurement, closed_loop
 from twinledger.client import Identity, Ledger, connect
-from twinledger.client.access_operations import put_rule, rule
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.client.operations import (
     Operation,
     admit_identity,
     create_twin,
+    put_rule,
     relate,
+    rule,
     set_property,
     update_twin,
 )

@@ -23,9 +23,8 @@ from tests.integration.test_connections import idle
 from tests.integration.test_floods import FLOODER, flood
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
-from twinledger.client.access_operations import put_rule, rule
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
-from twinledger.client.operations import Operation
+from twinledger.client.operations import Operation, put_rule, rule
 from twinledger.credentials.channels import open_channel
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create

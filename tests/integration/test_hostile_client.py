@@ -11,8 +11,7 @@ from tests.unit.consortium.governed import join_of
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import Rejected
-from twinledger.client.governance_operations import bring_node, propose, vote
-from twinledger.client.operations import Operation
+from twinledger.client.operations import Operation, bring_node, propose, vote
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout

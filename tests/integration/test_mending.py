@@ -7,7 +7,7 @@ from typing import Any
 
 from tests.integration.commands import answer
 from twinledger.client import connect
-from twinledger.client.governance_operations import propose
+from twinledger.client.operations import propose
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.governance_operations import ChangeRules
 

@@ -16,7 +16,7 @@ from tests.transport_keys import credential
 from twinledger.cli.shell.connection import Connection, find_target
 from twinledger.client import Code, Identity, Ledger, LedgerError, Role, connect
 from twinledger.client import operations as op
-from twinledger.client.governance_operations import update_node
+from twinledger.client.operations import update_node
 from twinledger.credentials.node_keys import LOG, WITNESS
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create

@@ -10,7 +10,7 @@ from typing import Final
 
 from twinledger.client import Ledger, LedgerError, NodeStatus, connect, proofs
 from twinledger.client import operations as op
-from twinledger.client.access_operations import put_rule, rule
+from twinledger.client.operations import put_rule, rule
 from twinledger.devnet.layout import Layout, NodeEntry, profile_path
 from twinledger.devnet.process import NodeProcess
 from twinledger.devnet.status import NodeView, agreed_leader, view_nodes

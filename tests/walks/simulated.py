@@ -39,7 +39,7 @@ from tests.walks.walk import Kind, Step
 from twinledger.cli.commands import root
 from twinledger.client import Identity, Ledger, Profile, connect, proofs
 from twinledger.client import operations as op
-from twinledger.client.access_operations import put_rule, rule
+from twinledger.client.operations import put_rule, rule
 from twinledger.client.proofs import TrustedHead
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.files.genesis import Genesis

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-from twinledger.client import access_operations as build
+from twinledger.client import operations
 from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.operations import Operation
 from twinledger.client.reading.reads import Reads
@@ -43,8 +43,8 @@ class Access:
 
         From the block time `expires_at` on the rule counts no more.
         """
-        rule = build.rule(subject, permissions, path=path, expires_at=expires_at)
-        operation = build.put_rule(twin_id, rule, expected_version=expected_version)
+        rule = operations.rule(subject, permissions, path=path, expires_at=expires_at)
+        operation = operations.put_rule(twin_id, rule, expected_version=expected_version)
         return await self._submit(operation, authors, timeout_seconds)
 
     async def revoke(
@@ -63,10 +63,10 @@ class Access:
 
         It is a rule too, and stays until it expires or is dropped.
         """
-        rule = build.rule(
+        rule = operations.rule(
             subject, permissions, path=path, effect=Effect.REVOKE, expires_at=expires_at
         )
-        operation = build.put_rule(twin_id, rule, expected_version=expected_version)
+        operation = operations.put_rule(twin_id, rule, expected_version=expected_version)
         return await self._submit(operation, authors, timeout_seconds)
 
     async def drop(
@@ -85,7 +85,7 @@ class Access:
         Raises:
             Rejected: RULE_NOT_FOUND among others.
         """
-        operation = build.delete_rule(
+        operation = operations.delete_rule(
             twin_id, subject, path=path, effect=effect, expected_version=expected_version
         )
         return await self._submit(operation, authors, timeout_seconds)
@@ -107,8 +107,10 @@ class Access:
 
         It takes the place of the sign-off at that path, if there is one, with its signatures.
         """
-        sign_off = build.sign_off(required, parties, permissions, path=path, expires_at=expires_at)
-        operation = build.put_sign_off(twin_id, sign_off, expected_version=expected_version)
+        sign_off = operations.sign_off(
+            required, parties, permissions, path=path, expires_at=expires_at
+        )
+        operation = operations.put_sign_off(twin_id, sign_off, expected_version=expected_version)
         return await self._submit(operation, authors, timeout_seconds)
 
     async def lift(
@@ -125,7 +127,9 @@ class Access:
         Raises:
             Rejected: RULE_NOT_FOUND or SIGN_OFF_MISSING among others.
         """
-        operation = build.delete_sign_off(twin_id, path=path, expected_version=expected_version)
+        operation = operations.delete_sign_off(
+            twin_id, path=path, expected_version=expected_version
+        )
         return await self._submit(operation, authors, timeout_seconds)
 
     async def transfer(
@@ -138,7 +142,7 @@ class Access:
         timeout_seconds: float | None = None,
     ) -> Receipt:
         """Hands a twin over; `authors`: one who may, and an admin or operator of the new owner."""
-        operation = build.transfer_twin(twin_id, new_owner, expected_version=expected_version)
+        operation = operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
         return await self._submit(operation, authors, timeout_seconds)
 
     async def policy(self, twin_id: str, *, timeout_seconds: float | None = None) -> TwinPolicy:

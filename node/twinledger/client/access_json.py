@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
-from twinledger.client import access_operations as build
+from twinledger.client import operations as build
 from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import access_pb2

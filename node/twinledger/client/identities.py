@@ -3,10 +3,9 @@
 from collections.abc import AsyncGenerator
 from datetime import datetime
 
-from twinledger.client import building, operations
+from twinledger.client import operations, wire
 from twinledger.client.connection.session import Session, receipt_of
-from twinledger.client.governance_operations import rotate_key
-from twinledger.client.operations import Operation
+from twinledger.client.operations import Operation, rotate_key
 from twinledger.client.reading.reads import Reads
 from twinledger.client.records.consortium import IdentityRecord
 from twinledger.client.records.governance import read_governed
@@ -89,7 +88,7 @@ class Identities:
 
         Each is proven; that none was left out is the nodes' word.
         """
-        request = building.request(
+        request = wire.request(
             consortium_service_pb2.ListIdentitiesRequest,
             member=member,
             page_size=_PAGE_SIZE,

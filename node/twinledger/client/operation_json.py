@@ -8,7 +8,7 @@ the usual ones. docs/cli.md has examples of all.
 from collections.abc import Callable
 from typing import Any, Final
 
-from twinledger.client import access_operations, operations
+from twinledger.client import operations
 from twinledger.client.access_json import (
     effect_name,
     effect_named,
@@ -152,11 +152,11 @@ def _read_retire(fields: Fields) -> Operation:
 
 def _read_put_rule(fields: Fields) -> Operation:
     rule = rule_from_json(fields["rule"])
-    return access_operations.put_rule(fields["twin"], rule, **_expected(fields))
+    return operations.put_rule(fields["twin"], rule, **_expected(fields))
 
 
 def _read_delete_rule(fields: Fields) -> Operation:
-    return access_operations.delete_rule(
+    return operations.delete_rule(
         fields["twin"],
         fields["subject"],
         path=fields.get("path", ""),
@@ -167,17 +167,17 @@ def _read_delete_rule(fields: Fields) -> Operation:
 
 def _read_put_sign_off(fields: Fields) -> Operation:
     sign_off = sign_off_from_json(fields["sign_off"])
-    return access_operations.put_sign_off(fields["twin"], sign_off, **_expected(fields))
+    return operations.put_sign_off(fields["twin"], sign_off, **_expected(fields))
 
 
 def _read_delete_sign_off(fields: Fields) -> Operation:
     path = fields.get("path", "")
-    return access_operations.delete_sign_off(fields["twin"], path=path, **_expected(fields))
+    return operations.delete_sign_off(fields["twin"], path=path, **_expected(fields))
 
 
 def _read_transfer(fields: Fields) -> Operation:
     owner = fields["new_owner"]
-    return access_operations.transfer_twin(fields["twin"], owner, **_expected(fields))
+    return operations.transfer_twin(fields["twin"], owner, **_expected(fields))
 
 
 def _expected(fields: Fields) -> Fields:

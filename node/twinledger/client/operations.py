@@ -4,20 +4,29 @@ Each function returns one `Operation` of the wire contract; `ledger.submit(*oper
 several succeed or fail together.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import TypeAlias
+from typing import Any, Final, TypeAlias
 
-from twinledger.client.building import checked
-from twinledger.client.wire import Value, microseconds, to_message
-from twinledger.ledger.governance_operations import KeyEndorsement
+from twinledger.client.wire import Value, checked, microseconds, to_message
+from twinledger.ledger import governance_operations, json_form
+from twinledger.ledger.access import Effect, Permission
+from twinledger.ledger.governance_operations import (
+    AdmitMember,
+    ChangeProtocol,
+    ChangeRules,
+    KeyEndorsement,
+    RemoveMember,
+)
 from twinledger.ledger.operations import Role, Section
-from twinledger.v1 import operation_pb2
+from twinledger.v1 import access_pb2, governance_pb2, operation_pb2
 
 Operation: TypeAlias = operation_pb2.Operation
 Change: TypeAlias = operation_pb2.PropertyChange
 
-_SECTIONS = {
+_SHORTHANDS: Final = ("delete", "set", "increment", "desired")
+
+_SECTIONS: Final = {
     Section.REPORTED: operation_pb2.SECTION_REPORTED,
     Section.DESIRED: operation_pb2.SECTION_DESIRED,
 }
@@ -153,6 +162,122 @@ def retire_twin(
 
 
 @checked
+def rule(
+    subject: str,
+    permissions: Iterable[Permission],
+    *,
+    path: str = "",
+    effect: Effect = Effect.GRANT,
+    expires_at: datetime | int | None = None,
+) -> access_pb2.AccessRule:
+    """A rule: gives permissions to a subject at and below a path, or takes them away."""
+    return access_pb2.AccessRule(
+        path=path,
+        subject=subject,
+        effect=access_pb2.Effect.ValueType(effect),
+        permissions=_numbers(permissions),
+        expires_at_us=_optional(expires_at),
+    )
+
+
+@checked
+def sign_off(
+    required: int,
+    parties: Sequence[str],
+    permissions: Iterable[Permission],
+    *,
+    path: str = "",
+    expires_at: datetime | int | None = None,
+) -> access_pb2.SignOff:
+    """A sign-off: so many of the parties must sign what is done at and below a path."""
+    return access_pb2.SignOff(
+        path=path,
+        permissions=_numbers(permissions),
+        required=required,
+        parties=parties,
+        expires_at_us=_optional(expires_at),
+    )
+
+
+@checked
+def put_rule(
+    twin_id: str, rule: access_pb2.AccessRule, *, expected_version: int | None = None
+) -> Operation:
+    """Puts a rule into a twin's policy, in place of one with its path, subject and effect."""
+    return Operation(
+        put_access_rule=operation_pb2.PutAccessRule(
+            twin_id=twin_id, rule=rule, expected_version=expected_version
+        )
+    )
+
+
+@checked
+def delete_rule(
+    twin_id: str,
+    subject: str,
+    *,
+    path: str = "",
+    effect: Effect = Effect.GRANT,
+    expected_version: int | None = None,
+) -> Operation:
+    """Takes a rule out of a twin's policy."""
+    return Operation(
+        delete_access_rule=operation_pb2.DeleteAccessRule(
+            twin_id=twin_id,
+            path=path,
+            subject=subject,
+            effect=access_pb2.Effect.ValueType(effect),
+            expected_version=expected_version,
+        )
+    )
+
+
+@checked
+def put_sign_off(
+    twin_id: str, sign_off: access_pb2.SignOff, *, expected_version: int | None = None
+) -> Operation:
+    """Demands several signatures for a part of a twin."""
+    return Operation(
+        put_sign_off=operation_pb2.PutSignOff(
+            twin_id=twin_id, sign_off=sign_off, expected_version=expected_version
+        )
+    )
+
+
+@checked
+def delete_sign_off(
+    twin_id: str, *, path: str = "", expected_version: int | None = None
+) -> Operation:
+    """Demands them no more."""
+    return Operation(
+        delete_sign_off=operation_pb2.DeleteSignOff(
+            twin_id=twin_id, path=path, expected_version=expected_version
+        )
+    )
+
+
+@checked
+def transfer_twin(
+    twin_id: str, new_owner: str, *, expected_version: int | None = None
+) -> Operation:
+    """Hands a twin over to another member, of which an admin or operator must sign too."""
+    return Operation(
+        transfer_twin=operation_pb2.TransferTwin(
+            twin_id=twin_id, new_owner=new_owner, expected_version=expected_version
+        )
+    )
+
+
+def _numbers(permissions: Iterable[Permission]) -> list[access_pb2.Permission.ValueType]:
+    return [
+        access_pb2.Permission.Value(f"PERMISSION_{each.name}")
+        for permission in permissions
+        for each in Permission
+        if each in permission
+    ]
+
+
+@checked
 def admit_identity(
     identity: str,
     public_key: bytes,
@@ -174,10 +299,9 @@ def admit_identity(
         role=operation_pb2.Role.ValueType(role),
         valid_from_us=microseconds(valid_from),
         valid_until_us=microseconds(valid_until),
+        endorsement=_endorsement(endorsement),
         key_proof=key_proof,
     )
-    if endorsement is not None:
-        message.endorsement.admin, message.endorsement.signature = endorsement
     return Operation(admit_identity=message)
 
 
@@ -187,5 +311,184 @@ def revoke_identity(identity: str) -> Operation:
     return Operation(revoke_identity=operation_pb2.RevokeIdentity(identity=identity))
 
 
+@checked
+def rotate_key(
+    identity: str,
+    public_key: bytes,
+    endorsement: KeyEndorsement | None = None,
+    key_proof: bytes = b"",
+) -> Operation:
+    """Gives an identity another Ed25519 key, 32 bytes.
+
+    An admin's is endorsed by `Identities.rotate`, and needs its `Identity.key_proof`.
+    """
+    message = operation_pb2.RotateKey(
+        identity=identity,
+        public_key=public_key,
+        endorsement=_endorsement(endorsement),
+        key_proof=key_proof,
+    )
+    return Operation(rotate_key=message)
+
+
+@checked
+def propose(ground: bytes, change: governance_operations.Change) -> Operation:
+    """Proposes a change on the ground that its plan was made on, and approves it."""
+    message = governance_pb2.Propose(ground=ground)
+    match change:
+        case AdmitMember(join_file):
+            message.admit_member.join_file = join_file
+        case RemoveMember(member):
+            message.remove_member.member = member
+        case ChangeRules(rules, limits):
+            message.change_rules.rules.extend(_values(rules))
+            message.change_rules.limits.extend(_values(limits))
+        case ChangeProtocol(version, activation_height):
+            message.change_protocol.version = version
+            message.change_protocol.activation_height = activation_height
+    return Operation(propose=message)
+
+
+def _values(numbers: Iterable[tuple[str, int]]) -> list[governance_pb2.RuleValue]:
+    return [governance_pb2.RuleValue(name=name, value=value) for name, value in numbers]
+
+
+@checked
+def vote(proposal: int, plan: bytes, *, approve: bool) -> Operation:
+    """Votes on a proposal for the author's member; `plan` is the hash of what it says."""
+    return Operation(vote=governance_pb2.Vote(proposal=proposal, plan=plan, approve=approve))
+
+
+@checked
+def withdraw(proposal: int) -> Operation:
+    """Takes back a proposal of the author's member."""
+    return Operation(withdraw=governance_pb2.Withdraw(proposal=proposal))
+
+
+@checked
+def update_node(
+    node_id: str,
+    *,
+    peer_address: str | None = None,
+    client_address: str | None = None,
+    witness_key: bytes | None = None,
+    log_key: bytes | None = None,
+    add_certificate: tuple[bytes, int] | None = None,
+    remove_certificate: bytes | None = None,
+    endorsement: KeyEndorsement | None = None,
+    witness_key_proof: bytes = b"",
+    log_key_proof: bytes = b"",
+) -> Operation:
+    """Changes the record of a node of the author's member.
+
+    Args:
+        node_id: The node.
+        peer_address: Where other nodes reach it, host:port.
+        client_address: Where clients reach it, host:port.
+        witness_key: The key it cosigns heads with, 32 bytes.
+        log_key: The key of the log's own line, 32 bytes.
+        add_certificate: DER, and until when it counts in microseconds since 1970.
+        remove_certificate: The SHA-256 of a DER, 32 bytes.
+        endorsement: Of the new witness key; `Ledger.endorse` makes it.
+        witness_key_proof: That key's own signature under the node's id: `key_proof.prove_key`.
+        log_key_proof: The same of the new log key.
+    """
+    message = governance_pb2.UpdateNode(
+        node_id=node_id,
+        peer_address=peer_address,
+        client_address=client_address,
+        witness_key=witness_key,
+        log_key=log_key,
+        remove_certificate=remove_certificate,
+        endorsement=_endorsement(endorsement),
+        witness_key_proof=witness_key_proof,
+        log_key_proof=log_key_proof,
+    )
+    if add_certificate is not None:
+        message.add_certificate.der, message.add_certificate.valid_until_us = add_certificate
+    return Operation(update_node=message)
+
+
+@checked
+def replace_node(
+    node_id: str, join_file: bytes, endorsement: KeyEndorsement | None = None
+) -> Operation:
+    """Puts the node of a join file in the place of another of the author's member.
+
+    `Ledger.endorse` makes the endorsement of the new node's witness key. Only a node that never
+    voted can be replaced without.
+    """
+    message = governance_pb2.ReplaceNode(
+        node_id=node_id, join_file=join_file, endorsement=_endorsement(endorsement)
+    )
+    return Operation(replace_node=message)
+
+
+@checked
+def bring_node(join_file: bytes) -> Operation:
+    """Gives the node of a join file to the author's member, which has none."""
+    return Operation(replace_node=governance_pb2.ReplaceNode(join_file=join_file))
+
+
+@checked
+def submit_evidence(evidence: bytes) -> Operation:
+    """Disqualifies the witness key that this evidence convicts; canonical bytes."""
+    return Operation(submit_evidence=governance_pb2.SubmitEvidence(evidence=evidence))
+
+
 def _optional(time: datetime | int | None) -> int | None:
     return None if time is None else microseconds(time)
+
+
+def _endorsement(endorsement: KeyEndorsement | None) -> governance_pb2.Endorsement | None:
+    if endorsement is None:
+        return None
+    admin, signature = endorsement
+    return governance_pb2.Endorsement(admin=admin, signature=signature)
+
+
+def from_json(content: Any, path: str = "") -> Operation:
+    """Returns the operation that parsed JSON describes (docs/json.md).
+
+    Beyond the dialect, an operation with a list of `changes` accepts the shorthands `delete`,
+    `set`, `increment` and `desired`. They apply in that order, before the listed changes.
+
+    Args:
+        content: The parsed JSON.
+        path: The position of the operation in a larger document, for errors.
+
+    Raises:
+        LedgerError: as `json_form.message_from_json`.
+    """
+    shorthands = {}
+    if isinstance(content, dict):
+        shorthands = {name: content[name] for name in _SHORTHANDS if name in content}
+        content = {name: item for name, item in content.items() if name not in shorthands}
+    operation = json_form.message_from_json(Operation, content, path)
+    message = getattr(operation, str(operation.WhichOneof("kind")))
+    # Each shorthand is inserted at the front, so the last one comes first.
+    for name, entries in reversed(shorthands.items()):
+        entries_path = json_form.join(path, name)
+        if "changes" not in message.DESCRIPTOR.fields_by_name:
+            json_form.refuse(entries_path, f"{message.DESCRIPTOR.name} changes no properties")
+        changes = [*_expand(name, entries, entries_path), *message.changes]
+        message.ClearField("changes")
+        message.changes.extend(changes)
+    return operation
+
+
+def _expand(shorthand: str, entries: Any, path: str) -> list[Change]:
+    """Returns the changes that one shorthand stands for."""
+    if shorthand == "delete":
+        if not isinstance(entries, list) or not all(isinstance(each, str) for each in entries):
+            json_form.refuse(path, "expected a list of paths")
+        return changes_of(delete=entries)
+    if not isinstance(entries, dict):
+        json_form.refuse(path, "expected an object of paths and values")
+    values: dict[str, Any] = {
+        key: json_form.value_from_json(item, json_form.join(path, key))
+        for key, item in entries.items()
+    }
+    if shorthand == "increment":
+        return changes_of(increment=values)
+    return changes_of(desired=values) if shorthand == "desired" else changes_of(reported=values)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from twinledger.client.building import request
+from twinledger.client.wire import request
 from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader

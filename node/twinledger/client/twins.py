@@ -4,7 +4,7 @@ from collections.abc import AsyncGenerator, Iterable, Mapping
 from datetime import datetime
 from enum import Enum
 
-from twinledger.client import building, operations
+from twinledger.client import operations, wire
 from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.operations import Operation
 from twinledger.client.reading.reads import Reads
@@ -146,7 +146,7 @@ class Twins:
         Pages are read as they are needed, each as of its own height. Each twin is proven; that
         none was left out is the nodes' word.
         """
-        request = building.request(
+        request = wire.request(
             twin_service_pb2.ListTwinsRequest,
             prefix=prefix,
             owner=owner,
@@ -166,7 +166,7 @@ class Twins:
         Raises:
             LedgerError: TWIN_NOT_FOUND.
         """
-        request = building.request(
+        request = wire.request(
             twin_service_pb2.GetHistoryRequest,
             twin_id=twin_id,
             after_version=after_version,
@@ -189,7 +189,7 @@ class Twins:
         Each twin and relationship is proven; that none was left out, and `truncated`, are the
         node's word.
         """
-        request = building.request(
+        request = wire.request(
             twin_service_pb2.TraceRequest,
             twin_id=twin_id,
             direction=_DIRECTIONS[direction],

@@ -5,10 +5,13 @@
 keeps the microsecond and needs no time zone. Tuples are written as lists.
 """
 
+import functools
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, ParamSpec, TypeAlias, TypeVar
+
+from google.protobuf.message import Message
 
 from twinledger.ledger import values
 from twinledger.ledger.canonical import MAX_DEPTH, Timestamp
@@ -93,3 +96,37 @@ def _key(key: Any) -> str:
 def _check_depth(depth_left: int) -> None:
     if depth_left <= 0:
         raise LedgerError(Code.VALUE_TOO_DEEP, f"at most {MAX_DEPTH} lists and maps nest")
+
+
+Parameters = ParamSpec("Parameters")
+Built = TypeVar("Built")
+Kind = TypeVar("Kind", bound=Message)
+
+
+def checked(build: Callable[Parameters, Built]) -> Callable[Parameters, Built]:
+    """Decorates a builder: a negative version, an int too large, text that is not UTF-8.
+
+    Raises:
+        LedgerError: BAD_REQUEST, naming the builder.
+    """
+
+    @functools.wraps(build)
+    def checking(*args: Parameters.args, **kwargs: Parameters.kwargs) -> Built:
+        try:
+            return build(*args, **kwargs)
+        except (ValueError, TypeError) as error:
+            raise LedgerError(Code.BAD_REQUEST, f"{build.__name__}: {error}") from error
+
+    return checking
+
+
+def request(kind: type[Kind], **fields: Any) -> Kind:
+    """A request with these fields.
+
+    Raises:
+        LedgerError: BAD_REQUEST when a field cannot have its value.
+    """
+    try:
+        return kind(**fields)
+    except (ValueError, TypeError) as error:
+        raise LedgerError(Code.BAD_REQUEST, f"{kind.__name__}: {error}") from error

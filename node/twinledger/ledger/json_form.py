@@ -122,7 +122,7 @@ def _message_to_json(message: Message) -> Any:
     if message.DESCRIPTOR.full_name == _VALUE:
         value: Any = message
         return value_to_json(values.from_wire(value, _ANY_DEPTH))
-    fields = {
+    fields: dict[str, Any] = {
         _name(field): [_field_to_json(field, item) for item in content]
         if field.is_repeated
         else _field_to_json(field, content)
@@ -309,6 +309,7 @@ def value_from_json(content: Any, path: str = "", depth_left: int = MAX_DEPTH) -
         case {"$bytes": str(text)} if len(content) == 1:
             return _from_base64(text, path)
         case {"$time_us": time_us} if len(content) == 1 and type(time_us) is int:
+            value_from_json(time_us, path)  # checks its range
             return Timestamp(time_us)
         case {"$map": dict(entries)} if len(content) == 1:
             return _container_from_json(entries, path, depth_left)

@@ -10,7 +10,7 @@ from typing import Final
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Ledger, NodeRecord, Operation, OutcomeUnknown, Profile
-from twinledger.client.governance_operations import update_node
+from twinledger.client.operations import update_node
 from twinledger.client.reading.proven_records import consortium_of
 from twinledger.credentials.diagnosis import look
 from twinledger.credentials.key_files import read_key, read_public

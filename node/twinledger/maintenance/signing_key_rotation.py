@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Ledger, OutcomeUnknown
-from twinledger.client.governance_operations import update_node
+from twinledger.client.operations import update_node
 from twinledger.credentials.diagnosis import look
 from twinledger.credentials.node_keys import (
     LOG,

@@ -13,7 +13,7 @@ from tests.integration.hostile.consortium import HONEST, HOSTILE, Consortium, no
 from tests.integration.hostile.hostile_member import HostileMember
 from twinledger.client import Ledger, ListedEvidence, Rejected, proofs
 from twinledger.client import operations as op
-from twinledger.client.governance_operations import submit_evidence, update_node
+from twinledger.client.operations import submit_evidence, update_node
 from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.key_proof import prove_key

@@ -9,7 +9,7 @@ import pytest
 from tests.integration.accounts import WITHIN_S, one_leader
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
-from twinledger.client.governance_operations import propose, vote
+from twinledger.client.operations import propose, vote
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.ledger.governance_operations import RemoveMember

@@ -18,7 +18,7 @@ from twinledger.client import (
     Permission,
     SignOff,
 )
-from twinledger.client import access_operations as build
+from twinledger.client import operations as build
 from twinledger.ledger.transaction import operation_messages
 from twinledger.v1 import transaction_pb2
 

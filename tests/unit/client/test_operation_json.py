@@ -4,17 +4,7 @@ from typing import Any
 
 import pytest
 
-from twinledger.client import (
-    Code,
-    LedgerError,
-    Operation,
-    Role,
-    Section,
-    Timestamp,
-    access_operations,
-    operations,
-)
-from twinledger.client import governance_operations as governance
+from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
 from twinledger.client.operation_json import operation_from_json, operation_to_json
 from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.governance_operations import (
@@ -50,9 +40,9 @@ EVERY_KIND = [
     operations.relate("pump-7", "feeds", "tank-1", expected_version=2),
     operations.unrelate("pump-7", "feeds", "tank-1", observed_at=0),
     operations.retire_twin("pump-7", successor="pump-8", expected_version=3),
-    access_operations.put_rule(
+    operations.put_rule(
         "pump-7",
-        access_operations.rule(
+        operations.rule(
             "member:maker",
             [Permission.READ | Permission.WRITE, Permission.ADMINISTER],
             path="reported/motor",
@@ -61,32 +51,32 @@ EVERY_KIND = [
         ),
         expected_version=3,
     ),
-    access_operations.delete_rule("pump-7", "everyone", path="desired", effect=Effect.REVOKE),
-    access_operations.put_sign_off(
+    operations.delete_rule("pump-7", "everyone", path="desired", effect=Effect.REVOKE),
+    operations.put_sign_off(
         "pump-7",
-        access_operations.sign_off(
+        operations.sign_off(
             2, ["member:maker", "identity:utility/admin"], [Permission.TRANSFER], expires_at=9
         ),
     ),
-    access_operations.delete_sign_off("pump-7", path="reported", expected_version=1),
-    access_operations.transfer_twin("pump-7", "maker", expected_version=2),
+    operations.delete_sign_off("pump-7", path="reported", expected_version=1),
+    operations.transfer_twin("pump-7", "maker", expected_version=2),
     operations.admit_identity("utility/gw", bytes(32), Role.DEVICE),
     operations.admit_identity("utility/gw", bytes(32), Role.DEVICE, valid_from=5, valid_until=9),
     operations.admit_identity(
         "utility/deputy", bytes(32), Role.ADMIN, endorsement=KeyEndorsement("admin", bytes(64))
     ),
     operations.revoke_identity("utility/gw"),
-    governance.rotate_key("utility/gw", bytes(32)),
-    governance.propose(bytes(32), AdmitMember(b"join file")),
-    governance.propose(bytes(32), RemoveMember(MemberName("maker"))),
-    governance.propose(bytes(32), ChangeRules((("admit_member_percent", 60),), (("x", -1),))),
-    governance.propose(bytes(32), ChangeProtocol(2, 99)),
-    governance.vote(7, bytes(32), approve=True),
-    governance.withdraw(7),
-    governance.update_node("a-1", peer_address="h:1", add_certificate=(b"der", 5)),
-    governance.replace_node("a-1", b"join file"),
-    governance.bring_node(b"join file"),
-    governance.submit_evidence(b"evidence"),
+    operations.rotate_key("utility/gw", bytes(32)),
+    operations.propose(bytes(32), AdmitMember(b"join file")),
+    operations.propose(bytes(32), RemoveMember(MemberName("maker"))),
+    operations.propose(bytes(32), ChangeRules((("admit_member_percent", 60),), (("x", -1),))),
+    operations.propose(bytes(32), ChangeProtocol(2, 99)),
+    operations.vote(7, bytes(32), approve=True),
+    operations.withdraw(7),
+    operations.update_node("a-1", peer_address="h:1", add_certificate=(b"der", 5)),
+    operations.replace_node("a-1", b"join file"),
+    operations.bring_node(b"join file"),
+    operations.submit_evidence(b"evidence"),
 ]
 
 

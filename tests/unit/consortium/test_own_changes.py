@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, SECOND_US, START_US, UTILITY, Chain, signer
 from tests.unit.ledger.wire import admit, revoke
-from twinledger.client.governance_operations import update_node
+from twinledger.client.operations import update_node
 from twinledger.consortium.own_changes import CHANGES_A_DAY
 from twinledger.ledger.operations import Role
 from twinledger.v1.operation_pb2 import Operation

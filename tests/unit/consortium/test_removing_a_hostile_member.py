@@ -8,7 +8,7 @@ import pytest
 from tests.unit.consortium.governed import World, admit, join_of, remove
 from tests.unit.execution.chain import MAKER, Chain, key_proof, member, signer
 from tests.unit.ledger.refusals import refused
-from twinledger.client.governance_operations import rotate_key, update_node
+from twinledger.client.operations import rotate_key, update_node
 from twinledger.consensus import NodeId
 from twinledger.consortium.own_changes import CHANGES_A_DAY
 from twinledger.consortium.rules import RULE_RANGES, Rules

@@ -35,8 +35,7 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from twinledger.client.governance_operations import replace_node, rotate_key, update_node
-from twinledger.client.operations import admit_identity
+from twinledger.client.operations import admit_identity, replace_node, rotate_key, update_node
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.files.join_file import JoinFile

@@ -28,7 +28,8 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from twinledger.client.governance_operations import (
+from twinledger.client.operations import (
+    admit_identity,
     bring_node,
     propose,
     replace_node,
@@ -37,7 +38,6 @@ from twinledger.client.governance_operations import (
     vote,
     withdraw,
 )
-from twinledger.client.operations import admit_identity
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.own_changes import CHANGES_A_DAY

@@ -34,7 +34,8 @@ from tests.unit.ledger.wire import (
     transfer,
     update,
 )
-from twinledger.client.governance_operations import (
+from twinledger.client.operations import (
+    admit_identity,
     bring_node,
     propose,
     rotate_key,
@@ -43,7 +44,6 @@ from twinledger.client.governance_operations import (
     vote,
     withdraw,
 )
-from twinledger.client.operations import admit_identity
 from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.consortium.members import Admin, load_consortium
 from twinledger.consortium.plan import ground_of

@@ -1,7 +1,7 @@
 """Whoever changes who certifies, a block is one step from one witness set to the next."""
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain
-from twinledger.client import governance_operations as governance
+from twinledger.client import operations as governance
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.node_changes import endorse_witness

@@ -7,7 +7,7 @@ from typing import Final
 import pytest
 
 from tests.unit.execution.chain import START_US, Chain, member, signer
-from twinledger.client import governance_operations as operations
+from twinledger.client import operations
 from twinledger.client.sending.ledger_time import LIFETIME_US
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import load_consortium

@@ -22,7 +22,8 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from twinledger.client.governance_operations import (
+from twinledger.client.operations import (
+    admit_identity,
     propose,
     replace_node,
     rotate_key,
@@ -30,7 +31,6 @@ from twinledger.client.governance_operations import (
     vote,
     withdraw,
 )
-from twinledger.client.operations import admit_identity
 from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.access_operations import PutAccessRule
 from twinledger.ledger.errors import Code

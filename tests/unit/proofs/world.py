@@ -8,7 +8,7 @@ from tests.unit.consortium.governed import join_with
 from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import START_US, Chain, MemoryState, member, node, signer
 from tests.unit.ledger.trees import MemoryHistory
-from twinledger.client.governance_operations import submit_evidence
+from twinledger.client.operations import submit_evidence
 from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.files.join_file import JoinFile

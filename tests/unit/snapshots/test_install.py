@@ -10,7 +10,7 @@ import pytest
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain
 from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.client import operations as op
-from twinledger.client.governance_operations import propose
+from twinledger.client.operations import propose
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.plan import ground_of

@@ -24,7 +24,7 @@ from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.rendering import receipt_json
 from twinledger.client import Ledger, NodeStatus, OperatedNode, Receipt
-from twinledger.client.governance_operations import propose as propose_operation
+from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.governance import Governed
 from twinledger.consensus import NodeId
 from twinledger.consortium.plan import Plan

@@ -11,7 +11,7 @@ from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.cli.shell.rendering import receipt_json
 from twinledger.client import Ledger, ListedEvidence, Receipt
-from twinledger.client.governance_operations import submit_evidence
+from twinledger.client.operations import submit_evidence
 from twinledger.client.records.evidence import check_for_chain
 from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError

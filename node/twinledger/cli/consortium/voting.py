@@ -20,8 +20,7 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.rendering import receipt_json
-from twinledger.client import Ledger, Operation, Receipt
-from twinledger.client import governance_operations as operations
+from twinledger.client import Ledger, Operation, Receipt, operations
 from twinledger.client.records.governance import Governed
 from twinledger.consensus import NodeId
 from twinledger.consortium.plan import ground_of

@@ -6,7 +6,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
-from twinledger.client import building
+from twinledger.client import wire
 from twinledger.client.connection.attempts import Deadline, Pauses, Refusals
 from twinledger.client.connection.failures import end_if_cancelled, from_answer
 from twinledger.client.connection.nodes import Node
@@ -53,7 +53,7 @@ async def watch(
     cursor = after
 
     def open_stream(node: Node) -> AsyncIterator[twin_service_pb2.WatchResponse]:
-        request = building.request(
+        request = wire.request(
             twin_service_pb2.WatchRequest,
             twin_ids=twin_ids,
             prefix=prefix,
@@ -97,7 +97,7 @@ async def blocks(
 
 def stream_blocks(node: Node, from_height: int, to_height: int | None) -> BlockStream:
     """Asks one node for blocks."""
-    request = building.request(
+    request = wire.request(
         ledger_service_pb2.StreamBlocksRequest, from_height=from_height, to_height=to_height
     )
     return node.ledger.StreamBlocks(request).__aiter__()

@@ -6,7 +6,7 @@ The same calls as in ``verified_reads``, which is what a client uses unless it s
 from collections.abc import AsyncGenerator, Sequence
 from typing import Final
 
-from twinledger.client import building
+from twinledger.client import wire
 from twinledger.client.connection.nodes import Node
 from twinledger.client.connection.session import Session, Settle
 from twinledger.client.reading import following
@@ -34,7 +34,7 @@ class PlainReads:
         """A twin."""
 
         async def attempt(node: Node, seconds: float) -> Twin:
-            request = building.request(
+            request = wire.request(
                 twin_service_pb2.GetTwinRequest,
                 twin_id=twin_id,
                 min_height=self._session.seen.height,
@@ -130,7 +130,7 @@ class PlainReads:
 
     async def policy(self, twin_id: str, timeout_seconds: float | None) -> TwinPolicy:
         """A twin's policy."""
-        request = building.request(twin_service_pb2.GetAccessRequest, twin_id=twin_id)
+        request = wire.request(twin_service_pb2.GetAccessRequest, twin_id=twin_id)
 
         async def attempt(node: Node, seconds: float) -> TwinPolicy:
             return TwinPolicy.from_message(await node.twins.GetAccess(request, timeout=seconds))
@@ -141,7 +141,7 @@ class PlainReads:
         self, twin_id: str, path: str, identity: str, timeout_seconds: float | None
     ) -> Explanation:
         """Which rule decides what an identity may do."""
-        request = building.request(
+        request = wire.request(
             twin_service_pb2.ExplainAccessRequest, twin_id=twin_id, path=path, identity=identity
         )
 
@@ -184,7 +184,7 @@ class PlainReads:
 
 async def read_block(node: Node, seconds: float, height: int) -> Block:
     """Asks one node for a block."""
-    request = building.request(ledger_service_pb2.GetBlockRequest, height=height)
+    request = wire.request(ledger_service_pb2.GetBlockRequest, height=height)
     return Block.from_message((await node.ledger.GetBlock(request, timeout=seconds)).block)
 
 
@@ -192,9 +192,7 @@ async def get_transaction(
     session: Session, transaction_id: bytes, timeout_seconds: float | None, settled: Settle
 ) -> TransactionStatus:
     """What is known of a transaction; that there is no receipt takes several nodes."""
-    request = building.request(
-        ledger_service_pb2.GetTransactionRequest, transaction_id=transaction_id
-    )
+    request = wire.request(ledger_service_pb2.GetTransactionRequest, transaction_id=transaction_id)
     stages: dict[str, Stage] = {}  # by member
 
     async def attempt(node: Node, seconds: float) -> TransactionStatus:

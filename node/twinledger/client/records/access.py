@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum
 
-from twinledger.client import access_operations
+from twinledger.client import operations
 from twinledger.ledger.access import Effect, Permission
 from twinledger.v1 import access_pb2, twin_service_pb2
 
@@ -55,7 +55,7 @@ class AccessRule:
 
     def to_message(self) -> access_pb2.AccessRule:
         """The rule as it was on the wire."""
-        return access_operations.rule(
+        return operations.rule(
             self.subject,
             self.permissions,
             path=self.path,
@@ -95,7 +95,7 @@ class SignOff:
 
     def to_message(self) -> access_pb2.SignOff:
         """The sign-off as it was on the wire."""
-        return access_operations.sign_off(
+        return operations.sign_off(
             self.required,
             self.parties,
             self.permissions,

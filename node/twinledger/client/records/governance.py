@@ -7,7 +7,7 @@ function that judges it in execution: what is shown before a vote is what would 
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.client import building
+from twinledger.client import wire
 from twinledger.client.connection.nodes import Node
 from twinledger.client.records.consortium import ask_consortium
 from twinledger.consortium.members import Consortium
@@ -71,7 +71,7 @@ async def read_governed(node: Node, seconds: float) -> Governed:
 
 async def read_proposals(node: Node, seconds: float) -> tuple[int, list[Proposal]]:
     """Asks one node for its height and the newest proposals, at most a thousand, newest first."""
-    request = building.request(consortium_service_pb2.ListProposalsRequest, page_size=PROPOSALS_MAX)
+    request = wire.request(consortium_service_pb2.ListProposalsRequest, page_size=PROPOSALS_MAX)
     response = await node.consortium.ListProposals(request, timeout=seconds)
     found = [Proposal.decode(each.number, each.record) for each in response.proposals]
     for each in found:

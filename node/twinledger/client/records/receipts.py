@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from twinledger.client.building import request
+from twinledger.client.wire import request
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
