@@ -1,15 +1,21 @@
-"""Raft, pure: values in, values out.
+"""Raft as a pure state machine: values in, values out.
 
-This folder decides who leads and which entries are committed, as Ongaro's dissertation (2014)
-says, in the shape of etcd-io/raft: a state machine that takes messages and ticks and hands out
-work. It never does I/O, never reads a clock, never draws a random number, never starts a thread,
-and never raises for what a peer sent.
+This package decides who leads and which entries are committed. It follows Ongaro's dissertation
+(2014) and has the shape of etcd-io/raft: the core receives messages and ticks, and returns work for
+its caller, the *driver*. It never does I/O, reads a clock, draws a random number or starts a
+thread, and it never raises because of a peer's message.
 
-Read in this order: types, configuration, mandate, messages, ready (the words); settings, raft (the
-face); quorum, log, progress, outbox, core (the state); roles, stepping, election, distance,
-believing (who leads); appending, replication, following, committing (what is agreed); changes,
-membership (who takes part); reads, transfer, snapshots, heartbeats, validation (the rest).
-docs/consensus.md tells the whole.
+Read in this order:
+
+- values: types, configuration, quorum_proof, messages, ready
+- interface: settings, raft
+- state: quorum, log, progress, outbox, core
+- elections: roles, stepping, election, latency, proof_checks
+- replication: appending, replication, following, committing
+- membership: changes, membership
+- the rest: reads, transfer, snapshots, heartbeats, validation
+
+docs/consensus.md describes the protocol as a whole.
 """
 
 from twinledger.consensus.changes import begin_anew

@@ -1,11 +1,11 @@
-"""How a leader's own entries come into its log, and how many may wait there uncommitted."""
+"""Appending a leader's own entries, and the limit on uncommitted bytes."""
 
 from twinledger.consensus.core import Core
 from twinledger.consensus.types import EntryKind, Index, make_entry
 
 
 def append_own(core: Core, kind: EntryKind, payload: bytes) -> Index:
-    """Append an entry of the current term and return its index."""
+    """Appends an entry of the current term and returns its index."""
     log = core.log
     entry = make_entry(log.last_hash, Index(log.last_index + 1), core.term, kind, payload)
     log.append((entry,))
@@ -15,13 +15,13 @@ def append_own(core: Core, kind: EntryKind, payload: bytes) -> Index:
 
 
 def fits(core: Core, size: int) -> bool:
-    """Whether an entry of this size may join what waits uncommitted. A lone one always may."""
+    """Returns whether an entry of this size fits the uncommitted limit. A lone one always does."""
     total = core.uncommitted_bytes + size
     return not core.uncommitted or total <= core.settings.max_uncommitted_bytes
 
 
 def count_uncommitted(core: Core) -> None:
-    """Count what an earlier leader left uncommitted in our log."""
+    """Counts the uncommitted entries that an earlier leader left in our log."""
     low, high = Index(core.log.commit + 1), Index(core.log.last_index + 1)
     while low < high:
         page = core.log.entries(low, high, core.settings.max_append_bytes)
@@ -31,6 +31,6 @@ def count_uncommitted(core: Core) -> None:
 
 
 def forget_committed(core: Core) -> None:
-    """Stop counting what is committed by now."""
+    """Stops counting the entries that have been committed."""
     while core.uncommitted and core.uncommitted[0][0] <= core.log.commit:
         core.uncommitted_bytes -= core.uncommitted.popleft()[1]

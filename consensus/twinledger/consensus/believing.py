@@ -1,4 +1,4 @@
-"""Whether what a peer shows holds: mandates, and a leader's order to its successor."""
+"""Verification of the signatures that peers present: quorum proofs and leadership transfers."""
 
 from twinledger.consensus import quorum
 from twinledger.consensus.core import Core
@@ -8,17 +8,18 @@ from twinledger.consensus.quorum import WON
 from twinledger.consensus.types import LEADER, NodeId
 
 _BEHIND_AFTER = 50
-"""Election timeouts without a leader after which a node takes it that it is behind the others.
+"""Election timeouts without a leader after which a node assumes that its configuration is stale.
 
-Many, for from then on a few signers lead it, and a liar soon finds one honest node to sign for it.
+The number is high because from then on fewer signers than a quorum can lead this node, and a liar
+soon finds one honest node to sign for it.
 """
 
 
 def holds(core: Core, sender: NodeId, mandate: Mandate) -> bool:
-    """Whether a quorum signed this mandate, as far as can be known here.
+    """Returns whether a quorum signed this proof, as far as this node can know.
 
-    Checking takes some time, so that after a mandate that does not hold no other one of that sender
-    is looked at for an election timeout.
+    Verification is expensive. After an invalid proof, further proofs of the same sender are
+    rejected unchecked for one election timeout.
     """
     if mandate == core.mandate:
         return True
@@ -34,25 +35,25 @@ def holds(core: Core, sender: NodeId, mandate: Mandate) -> bool:
 
 
 def settle(core: Core) -> None:
-    """Look again whether a quorum signed this node's mandate: it knows a newer configuration."""
+    """Checks again, under a newer configuration, whether a quorum signed this node's proof."""
     if core.few_signed and core.mandate is not None:
         core.few_signed = not _are_quorum(core, _signers(core, core.mandate))
 
 
 def has_votes(core: Core) -> bool:
-    """Whether this leader can still show the votes of a quorum to who has not seen any."""
+    """Returns whether this leader's votes still make a quorum for a node that has not seen them."""
     signers = _signers(core, core.mandate) if core.mandate is not None else {}
     configuration = core.configuration
     return quorum.joint_vote(configuration.voters, configuration.outgoing, signers) is WON
 
 
-def signed_both(core: Core, sender: NodeId, known: Mandate, shown: Mandate) -> set[NodeId]:
-    """Return who signed the votes of two leaders of one term: no honest node does."""
-    same_term = known.elected and shown.elected and known.term == shown.term
+def signed_both(core: Core, sender: NodeId, ours: Mandate, theirs: Mandate) -> set[NodeId]:
+    """Returns the nodes that voted for two leaders in one term, which no honest node does."""
+    same_term = ours.elected and theirs.elected and ours.term == theirs.term
     doubted = core.now < core.doubted.get(sender, 0)
-    if not same_term or known.candidate == shown.candidate or doubted:
+    if not same_term or ours.candidate == theirs.candidate or doubted:
         return set()
-    both = _signers(core, known).keys() & _signers(core, shown).keys()
+    both = _signers(core, ours).keys() & _signers(core, theirs).keys()
     if not both:
         _doubt(core, sender)
     return both
@@ -64,7 +65,7 @@ def _signers(core: Core, mandate: Mandate) -> dict[NodeId, bool]:
 
 
 def is_successor(core: Core, request: PreVoteRequest) -> bool:
-    """Whether the leader we follow, or are, wants the sender to lead the next term."""
+    """Returns whether the current leader has chosen the sender to lead the next term."""
     sender = request.sender
     if not request.order or core.leader is None or request.term != core.term + 1:
         return False
@@ -82,9 +83,9 @@ def _doubt(core: Core, sender: NodeId) -> None:
 
 
 def _are_quorum(core: Core, signers: dict[NodeId, bool]) -> bool:
-    """Whether they are a quorum of a configuration that may be in force.
+    """Returns whether the signers are a quorum of a configuration that may be in force.
 
-    That may be the one in which those who learn vote, this node among them.
+    That includes the configuration in which all learners, maybe this node too, have been promoted.
     """
     newest = core.configuration
     promoted = (*newest.voters, *newest.learners)
@@ -100,17 +101,18 @@ def _are_quorum(core: Core, signers: dict[NodeId, bool]) -> bool:
 
 
 def _begin_anew(core: Core, signers: dict[NodeId, bool]) -> bool:
-    """Whether they are a quorum of those whom this node begins with, and has no entry of yet."""
+    """Returns whether the signers are a quorum of `initial_voters`, while this node is no voter."""
     voters = core.settings.begins_with
     begins = bool(voters) and not core.configuration.is_voter(core.node)
     return begins and quorum.majority_vote(voters, signers) is WON
 
 
 def _are_as_many(core: Core, signers: dict[NodeId, bool]) -> bool:
-    """Whether they are as many as a quorum, with nodes whose vote this one has not heard of yet.
+    """Returns whether the signers are as many as a quorum, counting voters not yet known here.
 
-    When others join, the ledger names them before the log has their votes. They are not heard
-    alone: where only one votes, the first newcomer could lead by its own signature.
+    The ledger names joining nodes before the log makes them voters. At least one signer must belong
+    to the owner of a known voter: otherwise, in a cluster with a single voter, the first newcomer
+    could lead by its own signature.
     """
     newest, owner = core.configuration, core.signatures.owner
     voting = {owner(node) for node in signers if node not in newest.learners}
@@ -119,14 +121,17 @@ def _are_as_many(core: Core, signers: dict[NodeId, bool]) -> bool:
 
 
 def _are_enough(core: Core, signers: dict[NodeId, bool], *, elected: bool) -> bool:
-    """Whether a node that may be behind believes them, though it knows no such quorum.
+    """Returns whether a node that may be behind trusts these signers though they are no quorum.
 
-    Others may order by a configuration that has not come here, so that no quorum that is known here
-    will ever show itself. One of the signers is honest: less than a third of the members lie, or
-    one. But it says something only by a vote, for which a quorum that it knows consented. A consent
-    says that it hears no leader, and this node's own signature nothing that it does not know.
-    However long the others are away, one liar could else lead those who are up, and have them
-    commit what the others never will. With `follow_few` any two members are enough.
+    The others may run under a configuration that has not reached this node, so that no quorum it
+    knows will ever sign. It then trusts more signers than may lie (fewer than a third of the
+    members, but at least one), so one of them is honest.
+
+    Only votes count, because an honest node votes only after a quorum that it knows granted
+    pre-votes. A pre-vote says no more than that its signer hears no leader, and this node's own
+    signature adds nothing to what it knows. Without these two rules one liar could lead the nodes
+    that are up, however long the others are away, and make them commit entries that the others
+    never will. With `follow_few` any two members are enough.
     """
     silent = (core.now - core.followed_at) / core.election_ticks
     if core.role is LEADER or silent <= _BEHIND_AFTER:

@@ -1,7 +1,7 @@
-"""From one configuration to the next: pure functions (dissertation, sections 4.1 to 4.3).
+"""Steps from one configuration to the next: pure functions (dissertation, sections 4.1 to 4.3).
 
-A target is a set of voters and a set of learners. One voter more or less is one step; anything
-else goes through a joint configuration. Whoever is in neither set any more is removed.
+A target is a set of voters and a set of learners. Adding or removing one voter is a single step;
+any other change goes through a joint configuration. A node in neither set is removed.
 """
 
 from collections.abc import Iterable
@@ -14,11 +14,11 @@ from twinledger.consensus.types import Index, NodeId
 def next_configuration(
     current: Configuration, voters: Iterable[NodeId], learners: Iterable[NodeId], warrant: Index
 ) -> Configuration:
-    """Return the first step from `current` to the target.
+    """Returns the first step from `current` to the target.
 
     Raises:
         ChangeInProgress: `current` is joint; it must be left first.
-        BadConfiguration: the target makes no sense.
+        BadConfiguration: the target is invalid.
     """
     goal = _nodes(voters)
     step = simple if len(set(current.voters) ^ set(goal)) <= 1 else enter_joint
@@ -26,7 +26,7 @@ def next_configuration(
 
 
 def simple(current: Configuration, voters: Nodes, learners: Nodes, warrant: Index) -> Configuration:
-    """Return the target itself: at most one voter may differ, so that majorities overlap."""
+    """Returns the target itself: at most one voter may differ, so that majorities overlap."""
     if current.joint:
         raise ChangeInProgress("can't apply simple config change in joint config")
     if not voters:
@@ -44,7 +44,7 @@ def simple(current: Configuration, voters: Nodes, learners: Nodes, warrant: Inde
 def enter_joint(
     current: Configuration, voters: Nodes, learners: Nodes, warrant: Index
 ) -> Configuration:
-    """Return the joint configuration of old and new. Old voters stay until it is left."""
+    """Returns the joint configuration of old and new. Old voters stay until it is left."""
     if current.joint:
         raise ChangeInProgress("config is already joint")
     if not current.voters or not voters:
@@ -63,7 +63,7 @@ def enter_joint(
 
 
 def leave_joint(current: Configuration) -> Configuration:
-    """Return the new half alone. Its warrant is the one the joint configuration named."""
+    """Returns the incoming half alone, with the warrant of the joint configuration."""
     if not current.joint:
         raise BadConfiguration("can't leave a non-joint config")
     gone = set(current.outgoing) - {*current.voters, *current.learners_next}
@@ -80,14 +80,14 @@ def leave_joint(current: Configuration) -> Configuration:
 def begin_anew(
     current: Configuration, voters: Iterable[NodeId], warrant: Index, record: bytes
 ) -> Configuration:
-    """Return the configuration that begins anew after a majority was lost for good.
+    """Returns the configuration that starts a new epoch after a majority was lost for good.
 
-    Nobody who was in a configuration before is in it: what those acknowledged and signed above
-    the place where it begins may be gone, and they must never vote on what takes its place. Of ids
-    that were removed long ago the driver knows.
+    It contains no node of an earlier configuration. Entries that those nodes acknowledged and
+    signed above the recovery point may be gone, so they must never vote on the entries that replace
+    them. The driver checks for ids that were removed long ago.
 
     Raises:
-        BadConfiguration: a voter was there before, or there is none; the record is missing.
+        BadConfiguration: a voter was a member before, there is no voter, or `record` is empty.
     """
     if not record:
         raise BadConfiguration("what begins anew says why")
@@ -99,10 +99,10 @@ def begin_anew(
 
 
 def is_step(current: Configuration, target: Configuration) -> bool:
-    """Whether a leader that keeps the rules can have come from one to the other in one entry.
+    """Returns whether a correct leader could move from `current` to `target` in one entry.
 
-    Whatever the ledger calls for, two configurations whose majorities may miss each other must
-    never follow one another; unless the later one begins anew, and then the driver alone judges.
+    Whatever the ledger calls for, two configurations whose majorities may not overlap must never
+    follow each other. The exception is a recovery configuration, which the driver alone judges.
     """
     learners = (*target.learners, *target.learners_next)
     try:

@@ -1,4 +1,4 @@
-"""The commit index: the only rule by which a leader raises it, and what follows when it rises."""
+"""The commit index: the one rule by which a leader raises it, and the effects of raising it."""
 
 from twinledger.consensus import appending, membership, quorum
 from twinledger.consensus.core import Core
@@ -6,7 +6,7 @@ from twinledger.consensus.types import LEADER, Index
 
 
 def advance(core: Core) -> None:
-    """Commit what a quorum holds durably, if it is of our own term (dissertation, 3.6.2).
+    """Commits the highest entry durable on a quorum, if it is of our term (dissertation, 3.6.2).
 
     Older entries are committed only indirectly: counting them could commit an entry that a later
     leader may still overwrite (Figure 3.7 there, Figure 8 of the paper).
@@ -20,9 +20,9 @@ def advance(core: Core) -> None:
 
 
 def reached_by_quorum(core: Core) -> Index:
-    """Return the highest index that a quorum of the configuration in force holds durably.
+    """Returns the highest index that is durable on a quorum of the current configuration.
 
-    We count ourselves only up to what our own disk has synced.
+    The leader counts itself only up to the index that its own disk has synced.
     """
     match = {peer: int(progress.match) for peer, progress in core.peers.items()}
     match[core.node] = core.log.stable
@@ -31,7 +31,7 @@ def reached_by_quorum(core: Core) -> Index:
 
 
 def raise_to(core: Core, index: Index) -> None:
-    """Raise the commit index, on a leader or a follower, and settle what it commits."""
+    """Raises the commit index, on a leader or a follower, and updates the dependent state."""
     if index <= core.log.commit:
         return
     core.log.commit_to(index)

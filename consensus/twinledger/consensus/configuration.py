@@ -1,4 +1,4 @@
-"""Who votes, who learns, who left: one immutable value and its canonical bytes.
+"""Voters, learners and removed nodes: one immutable value and its canonical encoding.
 
 Layout of the bytes (payload of a CONFIGURATION entry), big endian:
 
@@ -29,8 +29,9 @@ _COUNT: Final = struct.Struct(">H")
 _MAX_ID_BYTES: Final = 255
 _MAX_MEMBERS: Final = 0xFFFF
 MAX_REMOVED: Final = 256
-"""Removed ids that a configuration remembers: every entry repeats them, and nodes come and go for
-ever. That no id is used twice is the ledger's to see to, which knows all of them."""
+"""How many removed ids a configuration remembers. There is a limit because every configuration
+entry repeats them. The ledger knows all ids and ensures that none is used twice.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,13 +48,13 @@ class Configuration:
     learners_next: Nodes = ()
     """Voters of `outgoing` that become learners when the joint configuration is left."""
     removed: Nodes = ()
-    """The ids that were removed last, the oldest first."""
+    """The most recently removed ids, oldest first."""
     warrant: Index = START
     record: bytes = b""
-    """Why this configuration begins anew, for the driver to judge; empty in every other one.
+    """The justification of a recovery, for the driver to judge; empty in all other configurations.
 
-    Opaque here. A configuration with a record follows from no majority of the one before it: that
-    was lost for good, and whoever speaks for it must have agreed to this one in another way.
+    Opaque to the core. No majority of the previous configuration approved a configuration with a
+    record: that majority was lost for good, and its members must have agreed outside of Raft.
     """
 
     @property
@@ -63,19 +64,19 @@ class Configuration:
 
     @property
     def members(self) -> Nodes:
-        """Everyone the leader replicates to (itself included), sorted."""
+        """All nodes that the leader replicates to, and the leader itself, sorted."""
         return tuple(sorted({*self.voters, *self.outgoing, *self.learners, *self.learners_next}))
 
     def is_voter(self, node: NodeId) -> bool:
-        """Whether the node's vote counts in either half."""
+        """Returns whether the node's vote counts in either half."""
         return node in self.voters or node in self.outgoing
 
     def removed_after(self, gone: Iterable[NodeId]) -> Nodes:
-        """Return the ids that were removed last once these members are removed too."""
+        """Returns the new value of `removed` after these members are removed too."""
         return (*self.removed, *sorted(gone))[-MAX_REMOVED:]
 
     def encode(self) -> bytes:
-        """Return the canonical bytes."""
+        """Returns the canonical bytes."""
         lists = (self.voters, self.outgoing, self.learners, self.learners_next, self.removed)
         version = _WITH_RECORD if self.record else _VERSION
         nodes = b"".join(map(_encode_nodes, lists))
@@ -83,10 +84,10 @@ class Configuration:
 
     @classmethod
     def decode(cls, data: bytes) -> Self:
-        """Return the configuration these bytes encode.
+        """Returns the configuration that these bytes encode.
 
         Raises:
-            BadConfiguration: the bytes are not the canonical encoding of a sound configuration.
+            BadConfiguration: the bytes are not the canonical encoding of a valid configuration.
         """
         if len(data) < _HEADER.size:
             raise BadConfiguration("configuration is cut short")
@@ -109,7 +110,7 @@ class Configuration:
 
 
 def check(configuration: Configuration) -> None:
-    """Raise BadConfiguration unless the sets make sense together."""
+    """Raises BadConfiguration unless the sets are consistent with each other."""
     voters, outgoing = set(configuration.voters), set(configuration.outgoing)
     learners, learners_next = set(configuration.learners), set(configuration.learners_next)
     if not voters:

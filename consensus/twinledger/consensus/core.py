@@ -1,7 +1,7 @@
-"""The state of one node. It only holds things; the modules named after what they do change it.
+"""The state of one node. It only holds data; the other modules change it.
 
-Who writes what: `roles` alone writes term, vote, role, leader and refused; `membership` alone
-writes configurations and the set of peers; `progress` alone moves a follower's state.
+Only `roles` writes term, vote, role, leader and refused_leader. Only `membership` writes the
+configurations and the set of peers. Only `progress` changes the state of a follower.
 """
 
 from collections import Counter, deque
@@ -49,7 +49,7 @@ class ReadRound:
 
 @dataclass(slots=True)
 class Reads:
-    """Reads under way, on a leader and on a follower."""
+    """Reads in progress, on a leader or a follower."""
 
     round: int = 0
     """The last heartbeat round begun in this term."""
@@ -58,14 +58,14 @@ class Reads:
     rounds: deque[ReadRound] = field(default_factory=deque)
     """Rounds begun and not acknowledged by a quorum yet, oldest first."""
     pending: Counter[NodeId] = field(default_factory=Counter)
-    """How many of these reads each node has asked for: none crowds out those of others."""
+    """The number of these reads per requesting node, so that no node crowds out the others."""
     forwarded: dict[bytes, int] = field(default_factory=dict)
     """Contexts sent to the leader, with the ticks they have waited."""
     ready: list[ReadState] = field(default_factory=list)
     aborted: list[bytes] = field(default_factory=list)
 
     def take_answers(self) -> tuple[tuple[ReadState, ...], tuple[bytes, ...]]:
-        """Hand over what was confirmed and what was given up."""
+        """Returns and clears the confirmed reads and the aborted ones."""
         answers = tuple(self.ready), tuple(self.aborted)
         self.ready.clear()
         self.aborted.clear()
@@ -74,18 +74,18 @@ class Reads:
 
 @dataclass(frozen=True, slots=True)
 class Candidacy:
-    """A node's last try to be elected."""
+    """A node's latest attempt to be elected."""
 
     term: Term
     in_a_row: int
     at: int
     wait_ticks: int
-    """For so many ticks from then on it is the turn of others."""
+    """For this many ticks after `began_at` the node gets no pre-vote, so others have a turn."""
 
 
 @dataclass(slots=True)
 class Core:
-    """Everything one node knows."""
+    """The whole state of one node."""
 
     settings: Settings
     log: Log
@@ -94,7 +94,7 @@ class Core:
     term: Term
     vote: NodeId | None
     mandate: Mandate | None
-    """What a quorum signed about this term: that somebody may campaign in it, or was elected."""
+    """A quorum's signatures for this term: the pre-votes of its candidate, or the votes."""
     configurations: list[tuple[Index, Configuration]]
     """Ascending. The first is committed, those after it may still be truncated away."""
 
@@ -103,7 +103,7 @@ class Core:
     role: Role = FOLLOWER
     leader: NodeId | None = None
     last_leader: NodeId | None = None
-    """Whom this node followed last."""
+    """The leader that this node followed most recently."""
     refused: NodeId | None = None
     """The leader of this term whose configuration entry our ledger refused."""
     election_elapsed: int = 0
@@ -111,41 +111,42 @@ class Core:
     election_timeout: int = 0
 
     election_ticks: int = field(init=False)
-    """The shortest election timeout, as the settings or the distance to the others want it."""
+    """The minimum election timeout: that of the settings, or more on a slow network."""
     round_trips: dict[NodeId, int] = field(default_factory=dict)
-    """In ticks, as far as they are known."""
+    """Round-trip times to the peers in ticks, where known."""
     now: int = 0
     """Ticks since start."""
     loyal_until: int = 0
-    """Until then this node helps nobody to begin another term."""
+    """Until this tick the node ignores pre-vote requests (leader stickiness)."""
     followed_at: int = 0
-    """When it last heard from a leader, or led."""
+    """The tick at which this node last heard from a leader, or led."""
     tried: dict[NodeId, Candidacy] = field(default_factory=dict)
-    """Who began a term or got our vote, until another leads or it has led for a while."""
+    """Nodes that began a term or got our vote; cleared when another leads or one led for long."""
     yielded: set[NodeId] = field(default_factory=set)
-    """Before whom this node stood back, since it last heard from a leader."""
+    """The rival pre-candidates that this node has yielded to since it last heard from a leader."""
     doubted: dict[NodeId, int] = field(default_factory=dict)
-    """Until when nothing that a peer shows is checked, since the last thing did not hold."""
+    """For peers that sent an invalid signature: the tick until which theirs are rejected unchecked."""
     unproven: dict[NodeId, int] = field(default_factory=dict)
-    """How often each node named a term, a leader or a vote without showing the signatures."""
+    """How often each node claimed a term, leadership or a vote without valid signatures."""
     few_signed: bool = False
-    """Whether a few signers were believed about this term, and no quorum that is known here. Such a
-    leader is followed, but others are helped to replace it."""
+    """Whether this term was accepted on fewer signatures than any quorum known here. The node follows
+    such a leader, but grants pre-votes to replace it.
+    """
     double_voters: set[NodeId] = field(default_factory=set)
-    """Who signed votes for two leaders of one term."""
+    """The nodes that signed votes for two leaders of one term."""
     ordered: bool = False
-    """Whether the leader told this follower to campaign."""
+    """Whether the leader sent TimeoutNow to this follower."""
 
     votes: dict[NodeId, bytes] = field(default_factory=dict)
-    """The signatures that were given to this candidate, or pre-candidate; empty for a refusal."""
+    """The signatures that this candidate or pre-candidate received; empty bytes for a refusal."""
     asked: Configuration | None = None
-    """Whose votes this candidate or leader asked for last."""
+    """The configuration whose voters this candidate or leader last asked for votes."""
     peers: dict[NodeId, Progress] = field(default_factory=dict)
-    """Leader only: everyone it replicates to, without itself, sorted."""
+    """Leader only: the other nodes that it replicates to, sorted."""
     uncommitted: deque[tuple[Index, int]] = field(default_factory=deque)
     """Leader only: sizes of entries above commit."""
     uncommitted_bytes: int = 0
-    """On a follower: of what this leader sent since the commit index last rose."""
+    """On a follower: the bytes that this leader sent since the commit index last rose."""
     transferee: NodeId | None = None
     transfer_elapsed: int = 0
 
@@ -156,7 +157,7 @@ class Core:
     outbox: Outbox = field(default_factory=Outbox)
     dropped: dict[str, int] = field(default_factory=dict)
     node: NodeId = field(init=False)
-    """This node's id, as the settings say: every message asks for it."""
+    """This node's id, copied from the settings because every message needs it."""
 
     def __post_init__(self) -> None:
         self.node = self.settings.node
@@ -169,12 +170,12 @@ class Core:
 
     @property
     def elected(self) -> NodeId | None:
-        """Who was elected in this term, as far as a quorum's votes were seen here."""
+        """The winner of this term's election, if this node has seen a quorum's votes."""
         return self.mandate.candidate if self.mandate and self.mandate.elected else None
 
     @property
     def hard_state(self) -> HardState:
-        """Term and vote as they must be durable before any promise leaves."""
+        """Term and vote, which must be durable before any message that depends on them is sent."""
         return HardState(self.term, self.vote, self.mandate.encode() if self.mandate else b"")
 
     @property
@@ -183,19 +184,19 @@ class Core:
         return self.log.term(self.log.commit) == self.term
 
     def send(self, message: Message) -> None:
-        """Send at once."""
+        """Queues a message to be sent at once."""
         self.outbox.messages.append(message)
 
     def promise(self, message: Message) -> None:
-        """Send once everything this node has said to itself so far is durable."""
+        """Queues a message to be sent once all state changes made so far are durable."""
         waits = self.outbox.tickets or self.unsaved or self.log.has_unstable
         (self.outbox.promises if waits else self.outbox.messages).append(message)
 
     def drop(self, reason: Reason) -> None:
-        """Count a message that came to nothing."""
+        """Counts a dropped message."""
         self.dropped[reason] = self.dropped.get(reason, 0) + 1
 
     def drop_unproven(self, reason: Reason, sender: NodeId) -> None:
-        """Count a message that claims what no quorum known here has signed, by its sender too."""
+        """Counts a message dropped for lack of valid signatures, by reason and by sender."""
         self.drop(reason)
         self.unproven[sender] = self.unproven.get(sender, 0) + 1

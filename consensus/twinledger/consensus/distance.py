@@ -1,7 +1,7 @@
-"""How long to wait for nodes that are far from this one, and from each other.
+"""Timeouts that adapt to the round-trip times between the nodes.
 
-Votes take a round trip, and so does the first answer to a new leader: who counts the others as gone
-before is never led for long. What takes more of them has more time.
+Votes take one round trip, and so does the first response to a new leader. With a shorter timeout no
+leader would last. Exchanges that need several round trips get more time.
 """
 
 from collections.abc import Mapping
@@ -12,20 +12,21 @@ from twinledger.consensus.core import Core
 from twinledger.consensus.types import NodeId
 
 _SLOWEST: Final = 8
-"""So many times the shortest election timeout at most: whoever answers late must not have others
-wait for a leader without end."""
+"""The election timeout grows by at most this factor, so that a node that responds late cannot make
+the others wait indefinitely for a leader.
+"""
 
 
 def longest(core: Core) -> int:
-    """Return the most that distance makes of any node's shortest election timeout, in ticks."""
+    """Returns the upper bound of any node's adapted minimum election timeout, in ticks."""
     return _SLOWEST * core.settings.election_ticks
 
 
 def pace(core: Core, round_trips: Mapping[NodeId, int]) -> None:
-    """Take the shortest election timeout that suits the way to a majority without the leader.
+    """Sets the minimum election timeout from the round trip to a majority without the leader.
 
-    Half a round trip more is for what messages wait. The last leader is left out while nobody
-    leads, too: one that lost power seems to be near until its connection is found to be broken.
+    Half a round trip is added for queueing. The last leader is left out even while there is none: a
+    node that lost power still seems near until its connection is detected as broken.
     """
     core.round_trips = dict(round_trips)
     voters = core.configuration.voters
@@ -39,6 +40,6 @@ def pace(core: Core, round_trips: Mapping[NodeId, int]) -> None:
 
 
 def patience(core: Core, node: NodeId, round_trips: int) -> int:
-    """Return how long to wait for what takes so many round trips to a node, in ticks."""
+    """Returns the timeout in ticks for an exchange of this many round trips with a node."""
     ticks = core.election_ticks + round_trips * core.round_trips.get(node, 0)
     return min(ticks, longest(core))

@@ -1,4 +1,4 @@
-"""Why a message from a peer came to nothing. Counted, never raised."""
+"""The reasons for dropping a peer's message. They are counted, never raised."""
 
 from enum import StrEnum
 

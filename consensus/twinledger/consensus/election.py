@@ -1,8 +1,8 @@
-"""Elections: when to ask, whom to answer, what to make of the answers.
+"""Elections: starting a campaign, answering requests and counting the responses.
 
 PreVote keeps a node that was cut off from raising terms; CheckQuorum makes a leader that was cut
-off step down; both are needed (a partial cut took etcd clusters down for hours in 2020). Consents
-and votes are signed, so that a candidate can show them: `mandate` says why.
+off step down. Both are needed (a partial partition took etcd clusters down for hours in 2020).
+Pre-votes and votes are signed so that a candidate can present them; `quorum_proof` explains why.
 """
 
 from twinledger.consensus import (
@@ -28,11 +28,11 @@ from twinledger.consensus.quorum import LOST, WON
 from twinledger.consensus.types import BLOCK, CANDIDATE, LEADER, PRE_CANDIDATE, NodeId, Term
 
 _RENEWED_AFTER = 100
-"""Election timeouts: half a minute."""
+"""Election timeouts after which a leader renews its votes: half a minute."""
 
 
 def promotable(core: Core) -> bool:
-    """Whether this node may campaign: a voter whose log is not about to be replaced.
+    """Returns whether this node may campaign: a voter whose log is not about to be replaced.
 
     A voter that is being removed may, until its removal is committed: it can be the only one whose
     log is new enough to win, and then nobody else could commit it (dissertation, Figure 4.6).
@@ -41,22 +41,23 @@ def promotable(core: Core) -> bool:
 
 
 def _may_vote(core: Core, node: NodeId) -> bool:
-    """Whether a node votes in a configuration that may be in force."""
+    """Returns whether a node votes in a configuration that may be in force."""
     return any(configuration.is_voter(node) for _, configuration in core.configurations)
 
 
 def loyal(core: Core) -> bool:
-    """Whether we heard from a leader too lately to help replace it (dissertation, 4.2.3).
+    """Returns whether we heard from a leader too recently to help replace it (dissertation, 4.2.3).
 
-    Or entered this term, or voted in it, too lately: it gets its chance before the next one begins.
+    Also true shortly after entering this term or voting in it, so that its election can finish
+    before the next one begins.
     """
     return core.role is LEADER or core.now < core.loyal_until
 
 
 def timed_out(core: Core) -> None:
-    """Campaign if we may: nobody led for as long as we were to wait.
+    """Starts a campaign after an election timeout, if this node may campaign.
 
-    What was offered to us counts no more: whoever leads next offers it again, or something better.
+    A pending snapshot offer is dropped: the next leader offers it again, or a better one.
     """
     core.offered, core.offer_is_new = None, False
     if promotable(core):
@@ -65,9 +66,10 @@ def timed_out(core: Core) -> None:
 
 
 def leader_hung_up(core: Core) -> None:
-    """Take it that nobody leads: the stream our leader spoke on is gone, and maybe the leader.
+    """Forgets the leader, because its stream to us broke and it may have crashed.
 
-    If it lives, those who still hear from it refuse our question, and it comes to nothing.
+    If it is alive, the nodes that still hear from it refuse our pre-vote request and nothing
+    changes.
     """
     roles.become_follower(core, None)
     roles.hurry(core)
@@ -75,7 +77,7 @@ def leader_hung_up(core: Core) -> None:
 
 
 def _ask_for_consents(core: Core, order: bytes = b"") -> None:
-    """Ask who would let us campaign; `order` is the leader's, if it wants that."""
+    """Requests pre-votes; `transfer_signature` is the leader's, if it is handing over to us."""
     term = Term(core.term + 1)
     for voter in _other_voters(core):
         newest = (core.log.last_index, core.log.last_term)
@@ -84,10 +86,10 @@ def _ask_for_consents(core: Core, order: bytes = b"") -> None:
 
 
 def renew_votes(core: Core) -> None:
-    """As leader, ask for all votes anew now and then, and when others are to vote.
+    """Requests all votes again as leader, periodically and whenever the voters change.
 
-    A term may last for months. Whoever comes back or joins meanwhile knows neither the keys nor the
-    nodes of those who voted when it began.
+    A term may last for months. A node that returns or joins in that time knows neither the keys nor
+    the nodes that voted when it began.
     """
     same_voters = core.configuration is core.asked
     if same_voters and core.now % (_RENEWED_AFTER * core.settings.election_ticks):
@@ -104,20 +106,20 @@ def _ask_for_votes(core: Core, consents: Mandate | None) -> None:
 
 
 def _campaign(core: Core) -> None:
-    """Ask for votes in the next term, once our own vote is durable."""
+    """Enters the next term and requests votes; the requests leave once our own vote is durable."""
     consents = _mandate(core, Term(core.term + 1), elected=False)
     roles.become_candidate(core, consents)
     _ask_for_votes(core, consents)
 
 
 def own_vote_durable(core: Core, term: Term) -> None:
-    """Count our own vote, now that no crash can make us forget it."""
+    """Counts our own vote, now that it survives a crash."""
     if core.role is CANDIDATE and core.term == term:
         _record_vote(core, core.node, _sign(core, Statement.VOTE, term, core.node))
 
 
 def on_pre_vote_request(core: Core, request: PreVoteRequest) -> None:
-    """Say whether we would vote for the sender. Changes nothing here."""
+    """Answers whether we would vote for the sender. Term and vote do not change."""
     granted = _up_to_date(core, request) and not _had_its_chance(core, request.sender)
     term = request.term if granted else core.term
     signature = _sign(core, Statement.CONSENT, term, request.sender) if granted else b""
@@ -127,10 +129,11 @@ def on_pre_vote_request(core: Core, request: PreVoteRequest) -> None:
 
 
 def consent_to_own_term(core: Core, request: PreVoteRequest) -> None:
-    """Let the sender begin the term that we are in already, if we hear no leader in it.
+    """Grants a pre-vote for the term that we are already in, if we hear no leader in it.
 
-    It may be unable to verify how we came here, for a key that signed may count no more. If it
-    needs our consent, neither could ever reach the other's term. No term rises beyond ours by this.
+    The sender may be unable to verify our proof of this term, because a key that signed it may no
+    longer be valid. If it also needs our pre-vote, neither node could ever reach the other's term.
+    This raises no term beyond ours.
     """
     sender, term = request.sender, request.term
     if core.role is PRE_CANDIDATE and term == core.term and not _had_its_chance(core, sender):
@@ -139,10 +142,10 @@ def consent_to_own_term(core: Core, request: PreVoteRequest) -> None:
 
 
 def _yield_to(core: Core, request: PreVoteRequest) -> None:
-    """Stand back before the better of two who ask at once, else they split the votes.
+    """Yields to a better pre-candidate that campaigns at the same time, to avoid a split vote.
 
-    Each knows which one that is, and far from each other they often ask at once. Only once before
-    each candidate: it may never win, nor want to.
+    Both nodes agree on which one is better, and on slow networks they often campaign together. A
+    node yields only once to each rival, because the rival may never win, or not want to.
     """
     ours = (core.log.last_term, core.log.last_index, core.node)
     better = (request.last_term, request.last_index, request.sender) > ours
@@ -152,15 +155,16 @@ def _yield_to(core: Core, request: PreVoteRequest) -> None:
 
 
 def _had_its_chance(core: Core, candidate: NodeId) -> bool:
-    """Whether a candidate must still let others go first; `roles` sets for how long."""
+    """Returns whether a candidate must still let others go first; `roles` sets for how long."""
     last = core.tried.get(candidate)
     return last is not None and core.now < last.at + last.wait_ticks
 
 
 def on_vote_request(core: Core, request: VoteRequest) -> None:
-    """Vote for the sender, or not (dissertation, sections 3.4 and 3.6.1).
+    """Grants or refuses a vote (dissertation, sections 3.4 and 3.6.1).
 
-    Whom we follow is elected, and asks again only to have votes that can be verified now.
+    The leader we follow is already elected. It asks again only to get votes that can be verified
+    with the current keys.
     """
     follows, mandate = core.leader == request.sender, request.mandate
     if not follows and (mandate is None or not _lets_campaign(core, mandate, request)):
@@ -176,7 +180,7 @@ def on_vote_request(core: Core, request: VoteRequest) -> None:
 
 
 def _lets_campaign(core: Core, mandate: Mandate, request: VoteRequest) -> bool:
-    """Whether a quorum let the sender campaign in this term."""
+    """Returns whether a quorum granted the sender pre-votes for this term."""
     named = (mandate.candidate, mandate.term, mandate.elected)
     return named == (request.sender, core.term, False) and believing.holds(
         core, request.sender, mandate
@@ -184,14 +188,14 @@ def _lets_campaign(core: Core, mandate: Mandate, request: VoteRequest) -> bool:
 
 
 def on_pre_vote_response(core: Core, response: PreVoteResponse) -> None:
-    """Count an answer to our question."""
-    asked = Term(core.term + 1) if response.granted else core.term
-    expected = (core.role is PRE_CANDIDATE or core.ordered) and response.term == asked
+    """Counts a response to our pre-vote request."""
+    expected_term = Term(core.term + 1) if response.granted else core.term
+    expected = (core.role is PRE_CANDIDATE or core.ordered) and response.term == expected_term
     _take_vote(core, response, Statement.CONSENT, expected=expected)
 
 
 def on_vote_response(core: Core, response: VoteResponse) -> None:
-    """Count a vote. A leader shows those that come late, or anew, in the place of older ones."""
+    """Counts a vote. A leader adds late and renewed votes to its proof, replacing older ones."""
     if core.role is LEADER and not response.granted:
         _make_up_for(core, response.sender)
     else:
@@ -200,10 +204,10 @@ def on_vote_response(core: Core, response: VoteResponse) -> None:
 
 
 def _make_up_for(core: Core, voter: NodeId) -> None:
-    """Have a voter lead that voted for another in this term, if its vote is needed by now.
+    """Transfers leadership to a voter that voted for another node, if its vote is now needed.
 
-    Nobody new believes a leader when too many of those who elected it are gone, or their keys. In
-    the next term all can vote.
+    When too many of the nodes or keys that elected a leader are gone, new nodes cannot verify its
+    proof. In the next term all voters can vote again.
     """
     may_lead = voter in core.peers and core.configuration.is_voter(voter)
     if may_lead and core.transferee is None and not believing.has_votes(core):
@@ -213,7 +217,7 @@ def _make_up_for(core: Core, voter: NodeId) -> None:
 def _take_vote(
     core: Core, response: PreVoteResponse | VoteResponse, kind: Statement, *, expected: bool
 ) -> None:
-    """Count an answer, if it is one to what was asked, and can be shown to others."""
+    """Counts a response, if it answers our current request and its signature is valid."""
     voter = response.sender
     counted = voter in core.votes and core.role is not LEADER
     if not expected or not core.configuration.is_voter(voter) or counted:
@@ -227,7 +231,7 @@ def _take_vote(
 
 
 def on_timeout_now(core: Core, message: TimeoutNow) -> None:
-    """Campaign at once: the leader itself wants it. It is followed until there is a next one."""
+    """Campaigns at once at the leader's request, and follows it until there is a new one."""
     if core.leader != message.sender or not promotable(core):
         core.drop(Reason.NOT_ASKED)
         return
@@ -256,18 +260,18 @@ def _record_vote(core: Core, voter: NodeId, signature: bytes) -> None:
 
 
 def _lead(core: Core) -> None:
-    """Lead, and append the no-op without which nothing older can be known to be committed."""
+    """Becomes leader and appends the no-op that is needed to commit entries of earlier terms."""
     votes = dict(core.votes)
     roles.become_leader(core, _mandate(core, core.term, elected=True))
-    core.votes.update(votes)  # more may come
+    core.votes.update(votes)  # late votes are added to these
     membership.track_peers(core)
-    heartbeats.broadcast(core)  # the votes come before the entries, which nobody takes without them
+    heartbeats.broadcast(core)  # before any entry: followers accept none without the votes
     appending.count_uncommitted(core)
     appending.append_own(core, BLOCK, b"")
 
 
 def _mandate(core: Core, term: Term, *, elected: bool) -> Mandate:
-    """What voters signed for this candidate."""
+    """Returns the proof made of the signatures that voters gave this candidate."""
     signed = [(node, each) for node, each in sorted(core.votes.items()) if each]
     signatures = tuple([(node, each) for node, each in signed if _may_vote(core, node)])
     return Mandate(term, core.node, elected, signatures)

@@ -1,4 +1,4 @@
-"""What a local caller can be told. Remote faults are never raised: they are dropped and counted.
+"""Errors raised to the local caller. Faulty messages never raise: they are dropped and counted.
 
 ConsensusError
 |-- NotLeader                   ask the leader it names, if it names one
@@ -23,7 +23,7 @@ from twinledger.consensus.types import NodeId
 
 
 class ConsensusError(Exception):
-    """The root of everything a caller of this package can be told."""
+    """The base class of all errors that this package raises to its caller."""
 
 
 class NotLeader(ConsensusError):
@@ -40,7 +40,7 @@ class ProposalsFull(ConsensusError):
 
 
 class TransferInProgress(ConsensusError):
-    """The leader is handing over and takes no proposals until that ends."""
+    """The leader is handing over and accepts no proposals until that ends."""
 
     def __init__(self, to: NodeId) -> None:
         """`to` is the node that is to lead next."""
@@ -65,7 +65,7 @@ class BadConfiguration(ConfigurationError):
 
 
 class ChangeInProgress(ConfigurationError):
-    """One change at a time."""
+    """An earlier change is not finished; only one may be in progress."""
 
 
 class LeaderNotReady(ConfigurationError):

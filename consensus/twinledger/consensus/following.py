@@ -17,11 +17,11 @@ from twinledger.consensus.messages import (
 from twinledger.consensus.types import CONFIGURATION, Entry, Index, NodeId, Term, Verdict
 
 _MORE_BYTES: Final = 64 << 10
-"""Of entries that leaders append however much waits: the first of each term, and configurations."""
+"""Allowance for entries that a leader appends despite its limit: no-ops and configurations."""
 
 
 def accept_leader(core: Core, sender: NodeId, votes: Mandate | None = None) -> bool:
-    """Count the sender as leader of this term, if it was elected. It shows its votes once."""
+    """Accepts the sender as leader of this term if it was elected. Its votes are needed once."""
     if core.refused == sender:
         core.drop(Reason.REFUSED_LEADER)
         return False
@@ -45,9 +45,10 @@ def accept_leader(core: Core, sender: NodeId, votes: Mandate | None = None) -> b
 
 
 def _shows_votes(core: Core, sender: NodeId, votes: Mandate | None) -> bool:
-    """Whether a quorum voted for the sender in this term; then it need not show that again.
+    """Returns whether a quorum voted for the sender in this term, and if so stores the proof.
 
-    Nor after a restart: the keys that signed may count no more by then.
+    The sender need not present it again, even after a restart, when the keys that signed may no
+    longer be valid.
     """
     if votes is None or not votes.elected:
         return False
@@ -60,7 +61,7 @@ def _shows_votes(core: Core, sender: NodeId, votes: Mandate | None) -> bool:
 
 
 def on_heartbeat(core: Core, message: Heartbeat) -> None:
-    """The leader is there; it names no more of its commit index than we are known to hold."""
+    """Handles a heartbeat, whose commit index never exceeds what we have acknowledged."""
     if message.commit > core.log.last_index:
         core.drop(Reason.IMPOSSIBLE_INDEX)
         return
@@ -70,7 +71,7 @@ def on_heartbeat(core: Core, message: Heartbeat) -> None:
 
 
 def on_append(core: Core, message: Append) -> None:
-    """Take entries if they continue our log (dissertation, section 3.5)."""
+    """Accepts the entries if they continue our log (dissertation, section 3.5)."""
     if not accept_leader(core, message.sender):
         return
     log, previous = core.log, message.previous_index
@@ -86,11 +87,11 @@ def on_append(core: Core, message: Append) -> None:
 
 
 def _continue(core: Core, message: Append) -> None:
-    """Take what continues our log, learn what is committed of it, and acknowledge it."""
+    """Appends the new entries, advances the commit index and acknowledges them."""
     position = core.log.first_conflict(message.entries)
     new = message.entries[position:]
     if new and new[0].index <= core.log.commit:
-        # Two committed histories: no answer can mend that, and the operator must see it.
+        # Two committed histories: no response can repair that, and the operator must see it.
         core.drop(Reason.CONTENT_DIFFERS)
         return
     end = _take(core, message, new)
@@ -101,10 +102,10 @@ def _continue(core: Core, message: Append) -> None:
 
 
 def withdraw_reached_offer(core: Core) -> None:
-    """Drop the snapshot offered to us if our log has come to hold the place it stands for.
+    """Drops the offered snapshot if our log now contains the entry at which it ends.
 
-    What it stands for is committed. Installing it now would throw away what we hold above it, and
-    have acknowledged.
+    That entry is committed. Installing the snapshot now would discard later entries that we have
+    acknowledged.
     """
     offered = core.offered.snapshot if core.offered is not None else None
     if offered is not None and core.log.matches(offered.index, offered.term, offered.hash):
@@ -112,15 +113,15 @@ def withdraw_reached_offer(core: Core) -> None:
 
 
 def acknowledge(core: Core, index: Index) -> None:
-    """Say how far we match: to the end of what the message carried, never to the end of our log."""
+    """Acknowledges up to the end of the message's entries, never to the end of our log."""
     if core.leader is not None:
         core.promise(AppendAccepted(core.node, core.leader, core.term, index))
 
 
 def _reject(core: Core, message: Append) -> None:
-    """Say where the logs may still match: the last entry of ours that is no newer by term.
+    """Rejects an Append, with a hint: our last entry whose term is not above `previous_term`.
 
-    If the terms agree and only the contents differ, no hint can be trusted but the commit index.
+    If the terms agree and only the contents differ, the only safe hint is the commit index.
     """
     log = core.log
     previous = message.previous_index
@@ -134,7 +135,7 @@ def _reject(core: Core, message: Append) -> None:
 
 
 def _take(core: Core, message: Append, new: tuple[Entry, ...]) -> Index:
-    """Append what is new, cutting off only what conflicts. Return the end of what we hold of it."""
+    """Appends the new entries, truncating only on conflict. Returns the last matching index."""
     end = Index(message.previous_index + len(message.entries) - len(new))
     for start, stop in _runs(new):
         run = new[start:stop]
@@ -149,7 +150,7 @@ def _take(core: Core, message: Append, new: tuple[Entry, ...]) -> Index:
 
 
 def _runs(entries: tuple[Entry, ...]) -> list[tuple[int, int]]:
-    """Cut before and after every configuration entry: each is judged alone, after those before."""
+    """Splits before and after every configuration entry, so that each is judged in its turn."""
     cuts = [0]
     for position, entry in enumerate(entries):
         if entry.kind is CONFIGURATION:
@@ -159,7 +160,7 @@ def _runs(entries: tuple[Entry, ...]) -> list[tuple[int, int]]:
 
 
 def _replace_tail(core: Core, entries: tuple[Entry, ...]) -> None:
-    """Append entries; an entry of ours in their place conflicts, and goes with all above it."""
+    """Appends entries, first truncating our log from the first of their indexes."""
     if entries[0].index <= core.log.last_index:
         core.log.truncate(entries[0].index)
         core.outbox.supersede(entries[0].index)
@@ -172,10 +173,10 @@ def _replace_tail(core: Core, entries: tuple[Entry, ...]) -> None:
 
 
 def _judge(core: Core, message: Append, entry: Entry) -> bool:
-    """Ask whether this configuration entry may be appended here, now.
+    """Returns whether this configuration entry may be appended now.
 
-    What stands before it is committed first, as far as the leader says, for its warrant must be
-    known to be committed here, and be stored with it, before the entry itself is.
+    First commits the entries before it, as far as the leader's commit index allows: the warrant
+    must be known here to be committed, and that commit index must be stored with the entry.
     """
     committing.raise_to(core, min(message.commit, Index(entry.index - 1)))
     verdict = membership.judge(core, entry)

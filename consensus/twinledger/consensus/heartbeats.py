@@ -1,4 +1,4 @@
-"""The leader's pulse: it keeps followers from campaigning and proves, by round, that it leads."""
+"""Heartbeats: they keep followers from campaigning, and their rounds confirm leadership."""
 
 from twinledger.consensus import distance, quorum, roles
 from twinledger.consensus.core import Core
@@ -7,7 +7,7 @@ from twinledger.consensus.types import NodeId
 
 
 def tick(core: Core) -> None:
-    """Let time pass for a leader: pulse, and step down when no quorum answers any more."""
+    """Advances a leader's timers: sends heartbeats, and steps down if no quorum responds."""
     core.followed_at = core.now
     for peer, progress in core.peers.items():
         progress.tick(core.log.last_index, distance.patience(core, peer, round_trips=1))
@@ -21,7 +21,7 @@ def tick(core: Core) -> None:
 
 
 def quorum_active(core: Core) -> bool:
-    """Whether a quorum was heard from within an election timeout (dissertation, section 6.2)."""
+    """Returns whether a quorum was heard from within an election timeout (dissertation, section 6.2)."""
     limit = core.election_ticks
     heard = {peer: progress.silent_ticks < limit for peer, progress in core.peers.items()}
     heard[core.node] = True
@@ -30,15 +30,15 @@ def quorum_active(core: Core) -> bool:
 
 
 def broadcast(core: Core) -> None:
-    """Tell every follower that we lead, under the current round."""
+    """Sends a heartbeat of the current round to every follower."""
     for peer in core.peers:
         beat(core, peer)
 
 
 def beat(core: Core, peer: NodeId) -> None:
-    """Tell one follower; never a commit index beyond what it is known to hold.
+    """Sends one heartbeat, with a commit index no higher than the follower's match index.
 
-    One that does not answer may not know that we were elected.
+    A follower that does not respond may not know that we were elected, so it also gets the votes.
     """
     progress = core.peers[peer]
     commit = min(core.log.commit, progress.match)

@@ -1,4 +1,4 @@
-"""The window of Appends on their way to one follower, limited in messages and in bytes."""
+"""The window of Appends in flight to one follower, limited in messages and in bytes."""
 
 from collections import deque
 
@@ -6,7 +6,7 @@ from twinledger.consensus.types import Index
 
 
 class Inflight:
-    """What was sent and not yet acknowledged, oldest first."""
+    """The Appends that were sent and not yet acknowledged, oldest first."""
 
     __slots__ = ("_bytes", "_max_bytes", "_max_messages", "_sent")
 
@@ -23,20 +23,20 @@ class Inflight:
 
     @property
     def messages(self) -> int:
-        """How many messages are on their way."""
+        """The number of messages in flight."""
         return len(self._sent)
 
     def add(self, last_index: Index, size: int) -> None:
-        """Note a message whose last entry is `last_index`."""
+        """Records a message whose last entry is `last_index`."""
         self._sent.append((last_index, size))
         self._bytes += size
 
     def free_to(self, index: Index) -> None:
-        """Forget every message that is covered by an acknowledgement of `index`."""
+        """Releases every message that an acknowledgement of `index` covers."""
         while self._sent and self._sent[0][0] <= index:
             self._bytes -= self._sent.popleft()[1]
 
     def clear(self) -> None:
-        """Forget everything."""
+        """Releases all messages."""
         self._sent.clear()
         self._bytes = 0

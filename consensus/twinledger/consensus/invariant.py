@@ -1,7 +1,8 @@
 """Checks that stay on in production.
 
-A broken invariant means that this node's own code or memory is wrong. Nothing may catch it and go
-on: the driver stops the node. Bad messages from others are not this: they are dropped and counted.
+A violated invariant means that this node's own code or memory is wrong. Nothing may catch it and
+continue: the driver stops the node. Bad messages from peers are different: they are dropped and
+counted.
 """
 
 
@@ -10,6 +11,6 @@ class InvariantViolation(Exception):  # noqa: N818 - the field's own word
 
 
 def invariant(condition: bool, message: str) -> None:
-    """Raise InvariantViolation unless the condition holds. The message is a constant."""
+    """Raises InvariantViolation unless the condition is true. The message is a constant."""
     if not condition:
         raise InvariantViolation(message)

@@ -1,10 +1,11 @@
-"""Mandates: how a node shows others that a quorum agreed to a term, or to who leads it.
+"""Quorum proofs: the signatures by which a node proves that a quorum agreed to a term or leader.
 
-Nobody takes a peer's word for a term. Whoever campaigns asks for consents first and shows them with
-its request; whoever leads shows the votes it was given. So one node, however it lies, neither moves
-the terms of others nor leads them.
+No node trusts a peer's claim of a term. A candidate first collects signed pre-votes and presents
+them with its vote request; a leader presents the signed votes that it received. So a single lying
+node can neither raise the terms of others nor lead them. BFT protocols call this a quorum
+certificate.
 
-Layout of a mandate's bytes, big endian:
+Layout of a proof's bytes, big endian:
 
     u64  term
     u8   1 when the candidate was elected, 0 when it may campaign
@@ -26,66 +27,66 @@ _STATEMENT: Final = struct.Struct(">BQ")
 
 
 class Statement(IntEnum):
-    """What a node signs about a candidate and a term. The numbers are signed: never reuse one."""
+    """The kinds of signed statement. The numbers are part of the signed bytes: never reuse one."""
 
     CONSENT = 1
-    """I hear no leader: it may campaign in this term. Promises nothing."""
+    """The signer hears no leader, so the candidate may campaign in this term. Not binding."""
     VOTE = 2
-    """I vote for it in this term."""
+    """The signer votes for the candidate in this term."""
     SUCCESSOR = 3
-    """I lead the term before this one, and want it to lead this one."""
+    """The signer leads the previous term and wants the candidate to lead this one."""
 
 
 def statement(kind: Statement, term: Term, candidate: NodeId) -> bytes:
-    """Return the bytes that are signed."""
+    """Returns the bytes that are signed."""
     return _STATEMENT.pack(kind, term) + candidate.encode()
 
 
 class Signatures(Protocol):
-    """What the driver signs and verifies with. Synchronous."""
+    """Signing and verification, provided by the driver. Synchronous."""
 
     def sign(self, statement: bytes) -> bytes:
-        """Return this node's signature, at most 255 bytes."""
+        """Returns this node's signature, at most 255 bytes."""
         ...
 
     def verify(self, node: NodeId, statement: bytes, signature: bytes) -> bool:
-        """Whether a node signed this; False when the node is not known."""
+        """Returns whether a node signed this; False when the node is not known."""
         ...
 
     def owner(self, node: NodeId) -> str:
-        """Return whose node it is: those of one owner may lie together."""
+        """Returns the node's owner. Nodes of the same owner may collude."""
         ...
 
 
 @value
 class Mandate:
-    """What a quorum signed about one candidate in one term."""
+    """A quorum's signatures for one candidate in one term."""
 
     term: Term
     candidate: NodeId
     elected: bool
-    """Whether these are votes; else they are consents to its candidacy."""
+    """True if these are votes, False if they are pre-votes."""
     signatures: tuple[tuple[NodeId, bytes], ...]
-    """By who signed, ascending."""
+    """Pairs of signer and signature, in ascending order of signer."""
 
     @property
     def statement(self) -> bytes:
-        """What each of them signed."""
+        """The bytes that each signer signed."""
         kind = Statement.VOTE if self.elected else Statement.CONSENT
         return statement(kind, self.term, self.candidate)
 
     def encode(self) -> bytes:
-        """Return the bytes that `decode` reads."""
+        """Returns the bytes that `decode` reads."""
         signed = (_short(node.encode()) + _short(each) for node, each in self.signatures)
         header = _HEADER.pack(self.term, self.elected) + _short(self.candidate.encode())
         return header + b"".join(signed)
 
     @classmethod
     def decode(cls, data: bytes) -> Self:
-        """Return the mandate of these bytes.
+        """Returns the proof that these bytes encode.
 
         Raises:
-            ValueError: they are none.
+            ValueError: the bytes are malformed.
         """
         if len(data) < _HEADER.size:
             raise ValueError("a mandate is cut short")

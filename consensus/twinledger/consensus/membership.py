@@ -1,9 +1,14 @@
-"""Configurations in the log: in force from append, settled by commit, taken back by truncation.
+"""Configurations in the log: in force once appended, final once committed, undone by truncation.
 
-Rules: a leader proposes none before it has committed in its own term (the 2015 bug of single-server
-changes); one is pending at a time; a node learns before it votes; no id returns that was removed
-lately, and of older ones the driver knows; the height that warrants a change is committed first,
-never decreases, and the driver has the last word.
+The rules:
+
+- A leader proposes no change before it has committed in its own term (the 2015 bug of single-server
+  changes).
+- One change is pending at a time.
+- A node is a learner before it votes.
+- A recently removed id never returns; the driver checks for older ones.
+- The warrant height of a change is committed first and never decreases.
+- The driver must accept the change.
 """
 
 from collections.abc import Callable, Mapping
@@ -33,11 +38,11 @@ from twinledger.consensus.types import (
     Verdict,
 )
 
-# What the log remembers.
+# The configurations in the log.
 
 
 def read_from_log(core: Core) -> None:
-    """At start: adopt what the log holds above the applied index."""
+    """Adopts, at start, the configurations that the log holds above the applied index."""
     low, high = Index(core.log.applied + 1), Index(core.log.last_index + 1)
     while low < high:
         page = core.log.entries(low, high, core.settings.max_append_bytes)
@@ -49,7 +54,7 @@ def read_from_log(core: Core) -> None:
 
 
 def adopt(core: Core, entry: Entry) -> None:
-    """Put a configuration in force: its entry has just been appended."""
+    """Puts a configuration in force whose entry has just been appended."""
     core.configurations.append((entry.index, Configuration.decode(entry.payload)))
     believing.settle(core)
     if core.role is LEADER:
@@ -57,13 +62,13 @@ def adopt(core: Core, entry: Entry) -> None:
 
 
 def forget_truncated(core: Core) -> None:
-    """Go back to the newest configuration that is still in the log."""
+    """Reverts to the newest configuration that is still in the log."""
     while core.configurations[-1][0] > core.log.last_index:
         core.configurations.pop()
 
 
 def settle(core: Core) -> None:
-    """Forget configurations that a later, committed one has replaced."""
+    """Drops the configurations that a later, committed one has replaced."""
     replaced = sum(1 for index, _ in core.configurations[1:] if index <= core.log.commit)
     if not replaced:
         return
@@ -73,17 +78,17 @@ def settle(core: Core) -> None:
         if not core.configuration.is_voter(core.node):
             _step_down(core)
     elif core.leader is not None and not core.configuration.is_voter(core.leader):
-        core.loyal_until = core.now  # it has just left office
+        core.loyal_until = core.now  # the leader has just been removed
 
 
 # The leader's peers.
 
 
 def track_peers(core: Core) -> None:
-    """Replicate to everyone in any configuration that may still be in force somewhere.
+    """Tracks the members of every configuration that may still be in force somewhere.
 
-    So a node that is being removed goes on receiving until its removal is committed: retiring it
-    earlier can leave the others without a quorum (CCF, NSDI 2025).
+    So a node that is being removed keeps receiving entries until its removal is committed. Retiring
+    it earlier can leave the others without a quorum (CCF, NSDI 2025).
     """
     members = {node for _, config in core.configurations for node in config.members}
     leaving = {peer for peer, progress in core.peers.items() if progress.removed_at is not None}
@@ -94,7 +99,7 @@ def track_peers(core: Core) -> None:
 def tracked(
     known: Mapping[NodeId, Progress], members: Nodes, begin: Callable[[], Progress]
 ) -> dict[NodeId, Progress]:
-    """Return the progress of these members: what is known is kept, others begin anew."""
+    """Returns the progress of these members: existing records are kept, others are created."""
     return {member: known.get(member) or begin() for member in members}
 
 
@@ -105,7 +110,7 @@ def _new_progress(core: Core) -> Progress:
 
 
 def _release_removed(core: Core) -> None:
-    """Send the removed ones nothing above their removal, and part from those who have it."""
+    """Limits removed peers to the entries up to their removal, and releases those that have it."""
     removal = core.configurations[0][0]
     for peer, progress in list(core.peers.items()):
         if peer not in core.configuration.members and progress.removed_at is None:
@@ -114,9 +119,10 @@ def _release_removed(core: Core) -> None:
 
 
 def part_if_told(core: Core, peer: NodeId) -> None:
-    """Part from a removed node that holds its removal, telling it that this is committed.
+    """Stops tracking a removed node that holds its removal, after sending it the commit index.
 
-    One that is silent for an election timeout is left to find out from the ledger.
+    A node that is silent for an election timeout is released too; it learns of its removal from the
+    ledger.
     """
     progress = core.peers[peer]
     if progress.removed_at is None:
@@ -130,9 +136,9 @@ def part_if_told(core: Core, peer: NodeId) -> None:
 
 
 def _step_down(core: Core) -> None:
-    """Leave office: the change that removed this leader is committed (dissertation, 4.2.2).
+    """Steps down because this leader's removal is committed (dissertation, 4.2.2).
 
-    The best follower is told to campaign, so that nobody waits for an election timeout.
+    The most up-to-date follower gets TimeoutNow, so that nobody waits for an election timeout.
     """
     voters = [peer for peer in core.peers if peer in core.configuration.voters]
     best = max(voters, key=lambda peer: core.peers[peer].match)
@@ -142,7 +148,7 @@ def _step_down(core: Core) -> None:
 
 
 def tick(core: Core) -> None:
-    """Let time pass for a leader: part from the silent, move on from a joint configuration."""
+    """Releases removed peers that are silent, and leaves a joint configuration. Leader only."""
     for peer in [peer for peer, progress in core.peers.items() if progress.removed_at is not None]:
         part_if_told(core, peer)
     leave_joint(core)
@@ -152,7 +158,7 @@ def tick(core: Core) -> None:
 
 
 def propose(core: Core, voters: Nodes, learners: Nodes, warrant: Index) -> Index:
-    """Append the first step towards the target. Returns its index."""
+    """Appends the first step towards the target and returns its index."""
     _check_leader_may_change(core, warrant)
     _check_none_was_removed(core, (*voters, *learners))
     target = changes.next_configuration(core.configuration, voters, learners, warrant)
@@ -161,7 +167,7 @@ def propose(core: Core, voters: Nodes, learners: Nodes, warrant: Index) -> Index
 
 
 def leave_joint(core: Core) -> None:
-    """Move on from a committed joint configuration, as soon as the driver agrees."""
+    """Leaves a committed joint configuration as soon as the driver agrees."""
     leads = core.role is LEADER and core.transferee is None
     if not (leads and core.configuration.joint) or pending(core):
         return
@@ -172,12 +178,12 @@ def leave_joint(core: Core) -> None:
 
 
 def pending(core: Core) -> bool:
-    """Whether the configuration in force is not committed yet."""
+    """Returns whether the configuration in force is not committed yet."""
     return core.configurations[-1][0] > core.log.commit
 
 
 def judge(core: Core, entry: Entry) -> Verdict:
-    """Say whether a follower may append this entry. The driver judges only what may be judged."""
+    """Returns whether a follower may append this entry. The driver is asked after our checks."""
     target = Configuration.decode(entry.payload)
     current = [config for index, config in core.configurations if index < entry.index][-1]
     if target.warrant < current.warrant or not changes.is_step(current, target):

@@ -1,7 +1,7 @@
-"""What nodes say to each other: one frozen class a message, none with two meanings.
+"""The messages between nodes: one immutable class per message, each with a single meaning.
 
-An acceptance and a refusal of AppendEntries are different classes on purpose: one field that served
-both once let a refusal advance the commit index (CCF, NSDI 2025).
+Acceptance and rejection of AppendEntries are different classes on purpose: one field that served
+both once let a rejection advance the commit index (CCF, NSDI 2025).
 """
 
 from twinledger.consensus.configuration import Configuration
@@ -12,7 +12,7 @@ from twinledger.consensus.value import value
 
 @value
 class PreVoteRequest:
-    """Would you vote for me in `term`? Asks before any term is raised (dissertation, 9.6)."""
+    """Asks whether the recipient would vote in `term`. Raises no term (dissertation, 9.6)."""
 
     sender: NodeId
     recipient: NodeId
@@ -21,14 +21,14 @@ class PreVoteRequest:
     last_index: Index
     last_term: Term
     mandate: Mandate | None = None
-    """Of the sender's own term."""
+    """The proof of the sender's current term."""
     order: bytes = b""
-    """The signature of a leader that wants the sender to lead next; empty mostly."""
+    """The signature of a leader that hands over to the sender; otherwise empty."""
 
 
 @value
 class PreVoteResponse:
-    """Answers a PreVoteRequest. Promises nothing."""
+    """Answers a PreVoteRequest. Not binding."""
 
     sender: NodeId
     recipient: NodeId
@@ -36,12 +36,12 @@ class PreVoteResponse:
     """Granted: the term that was asked about. Refused: the sender's own term."""
     granted: bool
     signature: bytes = b""
-    """Under the consent, if granted."""
+    """The signature of the pre-vote, if granted."""
 
 
 @value
 class VoteRequest:
-    """Asks for a vote (dissertation, section 3.4). Leaves after the candidate's own sync."""
+    """Asks for a vote (dissertation, section 3.4). Sent after the candidate's own sync."""
 
     sender: NodeId
     recipient: NodeId
@@ -49,19 +49,19 @@ class VoteRequest:
     last_index: Index
     last_term: Term
     mandate: Mandate | None = None
-    """The consents of a quorum to this candidacy."""
+    """A quorum's pre-votes for this candidacy."""
 
 
 @value
 class VoteResponse:
-    """Answers a VoteRequest. A grant leaves only after (term, vote) is synced."""
+    """Answers a VoteRequest. A grant is sent only after (term, vote) is synced."""
 
     sender: NodeId
     recipient: NodeId
     term: Term
     granted: bool
     signature: bytes = b""
-    """Under the vote, if granted."""
+    """The signature of the vote, if granted."""
 
 
 @value
@@ -81,13 +81,13 @@ class Append:
 
 @value
 class AppendAccepted:
-    """The log matches the sender of the Append up to `index`, durably."""
+    """The sender's log durably matches the leader's up to `index`."""
 
     sender: NodeId
     recipient: NodeId
     term: Term
     index: Index
-    """The end of what the message carried, not of the log."""
+    """The last index of the Append, not of the log."""
 
 
 @value
@@ -98,25 +98,25 @@ class AppendRejected:
     recipient: NodeId
     term: Term
     previous_index: Index
-    """Of the Append that is answered: stale refusals are told apart by it."""
+    """Copied from the rejected Append, to recognise stale rejections."""
     hint_index: Index
     """The highest index at which the logs may still match."""
     hint_term: Term
-    """The term at `hint_index` in the refuser's log, so that a probe skips a whole term."""
+    """The term at `hint_index` in the sender's log, so that a probe skips a whole term."""
 
 
 @value
 class Heartbeat:
-    """I still lead. Numbered: an acknowledgement proves leadership after its round began."""
+    """The leader's heartbeat. Its acknowledgement proves leadership after its round began."""
 
     sender: NodeId
     recipient: NodeId
     term: Term
     commit: Index
-    """At most what the recipient is known to match."""
+    """At most the recipient's match index."""
     round: int
     mandate: Mandate | None = None
-    """The votes of a quorum; left out while the recipient answers."""
+    """A quorum's votes; omitted while the recipient responds."""
 
 
 @value
@@ -131,29 +131,29 @@ class HeartbeatResponse:
 
 @value
 class StaleTerm:
-    """Your message was of a past term; mine is `term`. Frees a node stuck in a higher term."""
+    """Answers a message of a past term with our term. Frees a node stuck in a higher term."""
 
     sender: NodeId
     recipient: NodeId
     term: Term
     mandate: Mandate | None = None
-    """What a quorum signed about that term."""
+    """The proof of that term."""
 
 
 @value
 class TimeoutNow:
-    """Campaign at once: the leader hands over (dissertation, section 3.10)."""
+    """Makes the recipient campaign at once, to transfer leadership (dissertation, section 3.10)."""
 
     sender: NodeId
     recipient: NodeId
     term: Term
     order: bytes = b""
-    """The leader's signature, by which others know that it wants the recipient to lead next."""
+    """The leader's signature, which proves to others that it chose the recipient."""
 
 
 @value
 class Snapshot:
-    """What stands in for the log up to `index`. `data` belongs to the driver."""
+    """A replacement for the log up to `index`. `data` belongs to the driver."""
 
     index: Index
     term: Term
@@ -166,7 +166,7 @@ class Snapshot:
 
 @value
 class SnapshotOffer:
-    """The entries you need are compacted away: take this instead (dissertation, section 5.3)."""
+    """Offers a snapshot in place of compacted entries (dissertation, section 5.3)."""
 
     sender: NodeId
     recipient: NodeId

@@ -1,8 +1,8 @@
-"""What waits to leave: messages at once, promises after the sync they depend on.
+"""Outgoing messages: some are sent at once, others after the sync that they depend on.
 
-A ticket stands for one Persist that the driver has and has not reported. When the log is truncated
-below a ticket's end, the ticket's claim shrinks: entries it wrote were overwritten, and even if the
-same entries come back, only the later write counts (etcd's append race, ABA).
+A ticket represents one Persist that the driver has received and not yet reported. When the log is
+truncated below a ticket's end, that end is lowered: the entries it wrote were overwritten, and even
+if the same entries come back, only the later write counts (etcd's append race, ABA).
 """
 
 from collections import deque
@@ -24,7 +24,7 @@ class Ticket:
 
 
 class Outbox:
-    """Messages, promises and outstanding persists of one node."""
+    """The queued messages and outstanding persists of one node."""
 
     __slots__ = ("messages", "promises", "sequence", "tickets")
 
@@ -35,7 +35,7 @@ class Outbox:
         self.sequence = 0
 
     def take_messages(self) -> tuple[Message, ...]:
-        """Hand over what may leave at once."""
+        """Returns and clears the messages that may be sent at once."""
         if not self.messages:
             return ()
         messages = tuple(self.messages)
@@ -43,7 +43,7 @@ class Outbox:
         return messages
 
     def take_promises(self) -> tuple[Message, ...]:
-        """Hand over what may leave once everything before it is durable."""
+        """Returns and clears the messages that may be sent once all earlier writes are durable."""
         if not self.promises:
             return ()
         promises = tuple(self.promises)
@@ -51,19 +51,19 @@ class Outbox:
         return promises
 
     def issue(self, end: Index, own_vote: Term | None) -> int:
-        """Note a new Persist and return its sequence."""
+        """Records a new Persist and returns its sequence number."""
         self.sequence += 1
         self.tickets.append(Ticket(self.sequence, end, own_vote))
         return self.sequence
 
     def settle(self, sequence: int) -> list[Ticket]:
-        """Remove and return the tickets up to this sequence."""
+        """Removes and returns the tickets up to this sequence number."""
         settled: list[Ticket] = []
         while self.tickets and self.tickets[0].sequence <= sequence:
             settled.append(self.tickets.popleft())
         return settled
 
     def supersede(self, from_index: Index) -> None:
-        """Take back what outstanding persists claim about this index and above."""
+        """Lowers the ends of the outstanding persists below this truncated index."""
         for ticket in self.tickets:
             ticket.end = min(ticket.end, Index(from_index - 1))

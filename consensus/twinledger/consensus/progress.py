@@ -1,8 +1,8 @@
-"""What the leader knows of one follower, and how fast it may send to it.
+"""The leader's view of one follower, and the flow control towards it.
 
-PROBE: the follower's log is not known; one Append at a time. REPLICATE: it is known; Appends are
-sent ahead of their acknowledgements. SNAPSHOT: it needs what is compacted; nothing is sent until
-that is settled. Every change of state stands here.
+PROBE: the follower's match index is unknown; one Append at a time. REPLICATE: it is known; Appends
+are pipelined. SNAPSHOT: the follower needs compacted entries; none are sent until the snapshot
+succeeds or fails. All transitions are in this module.
 """
 
 from dataclasses import dataclass
@@ -29,7 +29,7 @@ SNAPSHOT: Final = ProgressState.SNAPSHOT
 
 @dataclass(slots=True)
 class CatchUp:
-    """One round of catching up (dissertation, section 4.2.1): reach what the leader had then."""
+    """One catch-up round (dissertation, section 4.2.1): reach the leader's last index at its start."""
 
     target: Index
     ticks: int = 0
@@ -47,42 +47,42 @@ class Progress:
     """The follower's log equals ours up to here, durably. Only an acceptance moves it, upwards."""
     state: ProgressState = PROBE
     paused: bool = False
-    """In PROBE: one Append is on its way, wait for news of it."""
+    """In PROBE: one Append is in flight, so wait for the response."""
     probe_end: Index = START
-    """In PROBE: where that Append ends."""
+    """In PROBE: the last index of that Append."""
     nudge: bool = False
-    """In REPLICATE: send an Append even without news, to find out what was lost."""
+    """In REPLICATE: send an Append even without new entries, to detect lost ones."""
     silent_ticks: int = 0
     """Ticks since it was heard from."""
     answered: bool = False
     """Whether it has answered this leader."""
     match_at_beat: Index | None = None
-    """Its match at the last heartbeat response: no progress between two means loss."""
+    """`match` at the last heartbeat response. No progress between two responses means loss."""
     acked_round: int = 0
     """The newest heartbeat round it has acknowledged."""
     removed_at: Index | None = None
-    """Where its committed removal stands in the log: it is sent nothing above that."""
+    """The index of its committed removal. It is sent nothing above that."""
     commit_sent: Index = START
-    """The commit index it has been told, so far as its log reaches."""
+    """The commit index that it was sent, capped at the last entry it was sent."""
     snapshot: Snapshot | None = None
-    """In SNAPSHOT: what was offered."""
+    """In SNAPSHOT: the offered snapshot."""
     snapshot_ticks: int = 0
-    """In SNAPSHOT: since when."""
+    """In SNAPSHOT: ticks since the offer."""
     caught_up: bool = False
     """It has finished a round of catching up within one election timeout."""
 
     def become_probe(self) -> None:
-        """Ask again where the logs match. Its commit is told anew, too."""
+        """Probes again for the match index. The commit index will be sent again too."""
         self._enter(PROBE)
         self.next = Index(self.match + 1)
 
     def become_replicate(self) -> None:
-        """Send ahead from the known match."""
+        """Starts pipelining from the known match index."""
         self._enter(REPLICATE)
         self.next = Index(self.match + 1)
 
     def become_snapshot(self, snapshot: Snapshot) -> None:
-        """Send nothing until the offer is settled."""
+        """Stops sending entries until the offered snapshot succeeds or fails."""
         self._enter(SNAPSHOT)
         self.snapshot = snapshot
 
@@ -95,15 +95,15 @@ class Progress:
         self.inflight.clear()
 
     def accept(self, index: Index) -> bool:
-        """Take an acknowledgement of `index`. Return whether it is news."""
+        """Handles an acknowledgement of `index`. Returns False if it is stale or a duplicate."""
         self.silent_ticks = 0
         if index < self.match or (index == self.match and self.state is REPLICATE):
             self.inflight.free_to(index)
             return False
         advanced, self.match = index > self.match, index
         if self.state is PROBE and index < self.probe_end:
-            # It took a part only: what follows waits for its driver. Without progress, ask again
-            # no sooner than after its next heartbeat, or both would spin.
+            # It accepted only a part: the rest waits for its driver's verdict. Without progress,
+            # retry only after its next heartbeat response, or both nodes would spin.
             self.next, self.paused = Index(index + 1), not advanced
         elif self.state is REPLICATE:
             self.inflight.free_to(index)
@@ -113,22 +113,22 @@ class Progress:
         return True
 
     def is_probed(self, previous_index: Index) -> bool:
-        """Whether a refusal of the Append that followed `previous_index` answers the probe."""
+        """Returns whether a rejection with this `previous_index` answers the current probe."""
         return self.state is PROBE and previous_index == self.next - 1
 
     def reject(self, previous_index: Index, may_match: Index) -> None:
-        """Take a refusal of the Append that followed `previous_index`. Never moves `match`."""
+        """Handles a rejection of the Append after `previous_index`. Never changes `match`."""
         self.silent_ticks = 0
         if self.state is REPLICATE and previous_index > self.match:
             self.become_probe()
         elif self.is_probed(previous_index):
             lower = min(previous_index, Index(may_match + 1))
             lower = max(lower, Index(self.match + 1))
-            # Whoever refuses what it has acknowledged is asked again after its next heartbeat.
+            # If it rejects what it has acknowledged, retry after its next heartbeat response.
             self.next, self.paused = lower, lower == self.next
 
     def sent(self, last_index: Index, size: int) -> None:
-        """Note an Append that ends at `last_index` and carries `size` bytes of entries."""
+        """Records an Append that ends at `last_index` and carries `size` bytes of entries."""
         self.nudge = False
         if self.state is PROBE:
             self.paused, self.probe_end = True, last_index
@@ -137,7 +137,7 @@ class Progress:
             self.inflight.add(last_index, size)
 
     def tick(self, last_index: Index, ticks_allowed: int) -> None:
-        """Let time pass: a follower that is silent or lags for too long is not caught up."""
+        """Advances the timers. A follower that is silent or lags for too long is not caught up."""
         self.silent_ticks += 1
         self.catch_up.ticks += 1
         self.judge_catch_up(last_index, ticks_allowed)
@@ -145,7 +145,7 @@ class Progress:
             self.caught_up = False
 
     def judge_catch_up(self, last_index: Index, ticks_allowed: int) -> None:
-        """End a round of catching up that reached its target, and begin the next."""
+        """Ends a catch-up round that reached its target, and begins the next."""
         if self.match >= self.catch_up.target:
             self.caught_up = self.catch_up.ticks <= ticks_allowed
             self.catch_up.target, self.catch_up.ticks = last_index, 0

@@ -1,7 +1,8 @@
-"""Majorities: what a set of voters has agreed to. Pure functions over plain values.
+"""Majorities of voters, for votes and for indexes. Pure functions over plain values.
 
-A joint configuration asks both halves, never their union: a tally over the union once elected two
-leaders (CCF, NSDI 2025). An empty half agrees to everything, so that one rule serves both cases.
+A joint configuration needs a majority of each half, never of their union: a tally over the union
+once elected two leaders (CCF, NSDI 2025). An empty half agrees to everything, so that one rule
+serves joint and simple configurations.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,7 +15,7 @@ Node = TypeVar("Node")
 
 
 class VoteResult(StrEnum):
-    """What is known of an election."""
+    """The outcome of an election so far."""
 
     WON = "won"
     LOST = "lost"
@@ -27,12 +28,12 @@ PENDING: Final = VoteResult.PENDING
 
 
 def majority(voters: int) -> int:
-    """Return how many of so many voters make a majority."""
+    """Returns the size of a majority of this many voters."""
     return voters // 2 + 1
 
 
 def majority_reached(voters: Sequence[Node], reached: Mapping[Node, int]) -> int:
-    """Return the highest number that a majority has reached; MAX_NUMBER without voters."""
+    """Returns the highest number that a majority has reached; MAX_NUMBER without voters."""
     if not voters:
         return MAX_NUMBER
     numbers = sorted([reached.get(voter, 0) for voter in voters])
@@ -42,12 +43,12 @@ def majority_reached(voters: Sequence[Node], reached: Mapping[Node, int]) -> int
 def joint_reached(
     voters: Sequence[Node], outgoing: Sequence[Node], reached: Mapping[Node, int]
 ) -> int:
-    """Return the highest number that a majority of each half has reached."""
+    """Returns the highest number that a majority of each half has reached."""
     return min(majority_reached(voters, reached), majority_reached(outgoing, reached))
 
 
 def majority_vote(voters: Sequence[Node], votes: Mapping[Node, bool]) -> VoteResult:
-    """Return the result of an election among these voters; a missing vote may still come."""
+    """Returns the result of an election among these voters; a missing vote may still come."""
     needed = majority(len(voters)) if voters else 0
     answers = [votes.get(voter) for voter in voters]
     granted = answers.count(True)
@@ -59,7 +60,7 @@ def majority_vote(voters: Sequence[Node], votes: Mapping[Node, bool]) -> VoteRes
 def joint_vote(
     voters: Sequence[Node], outgoing: Sequence[Node], votes: Mapping[Node, bool]
 ) -> VoteResult:
-    """Return WON if both halves are won, LOST if either is lost."""
+    """Returns WON if both halves are won, LOST if either is lost."""
     results = (majority_vote(voters, votes), majority_vote(outgoing, votes))
     if LOST in results:
         return LOST

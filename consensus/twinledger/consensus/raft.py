@@ -1,4 +1,4 @@
-"""The face of the core: every call the driver makes, and what it gets back."""
+"""The core's public interface: every call that the driver makes."""
 
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
@@ -88,10 +88,10 @@ class Raft:
         membership.read_from_log(self._core)
         roles.become_follower(self._core, None)
 
-    # What the driver feeds in.
+    # Inputs from the driver.
 
     def tick(self) -> None:
-        """Let one unit of time pass."""
+        """Advances time by one tick."""
         core = self._core
         core.now += 1
         if core.role is not LEADER:
@@ -109,15 +109,15 @@ class Raft:
             reads.tick(core)
 
     def pace(self, round_trips: Mapping[NodeId, int]) -> None:
-        """Suit elections to the distance of the other nodes, in ticks there and back."""
+        """Adapts the timeouts to the round-trip times of the other nodes, given in ticks."""
         distance.pace(self._core, round_trips)
 
     def step(self, message: Message) -> None:
-        """Take a message from a peer. Never raises for what a peer sent: see `dropped`."""
+        """Handles a message from a peer. Never raises because of its content: see `dropped`."""
         stepping.step(self._core, message)
 
     def propose(self, payload: bytes) -> Index:
-        """Append a BLOCK entry and return its index, which is not committed yet.
+        """Appends a BLOCK entry and returns its index, which is not committed yet.
 
         Raises:
             NotLeader, TransferInProgress, ProposalsFull.
@@ -128,10 +128,10 @@ class Raft:
         return appending.append_own(self._core, BLOCK, payload)
 
     def propose_configuration(self, voters: Nodes, learners: Nodes, warrant: Index) -> Index:
-        """Append a CONFIGURATION entry that moves to these sets, by way of a joint one if needed.
+        """Appends a CONFIGURATION entry that moves to these sets, through a joint one if needed.
 
-        Nodes that are in neither set any more are removed for ever. From a joint configuration
-        the leader moves on by itself. Raises NotLeader, TransferInProgress or ConfigurationError.
+        Nodes that are in neither set are removed for ever. The leader leaves a joint configuration
+        by itself. Raises NotLeader, TransferInProgress or ConfigurationError.
         """
         self._check_may_propose()
         return membership.propose(self._core, voters, learners, warrant)
@@ -143,7 +143,7 @@ class Raft:
             raise TransferInProgress(self._core.transferee)
 
     def transfer_leadership(self, to: NodeId) -> None:
-        """Hand leadership to a voter. Given up after an election timeout, and later if it is far.
+        """Hands leadership to a voter. Times out after an election timeout, later if it is far.
 
         Raises:
             NotLeader, TransferRefused.
@@ -151,7 +151,7 @@ class Raft:
         transfer.begin(self._core, to)
 
     def read_index(self, context: bytes) -> None:
-        """Ask from which index a read may be served; the answer comes in Ready.reads.
+        """Requests the index from which a read may be served; the answer comes in Ready.reads.
 
         `context` is unique among this node's reads, across restarts too. Works on followers.
 
@@ -160,10 +160,10 @@ class Raft:
         """
         reads.ask(self._core, context)
 
-    # What the driver reports back.
+    # Reports from the driver.
 
     def persisted(self, sequence: int) -> None:
-        """Tell that the persist of this sequence, and all before it, are synced."""
+        """Called when the persist with this sequence number, and all before it, are synced."""
         core = self._core
         invariant(sequence <= core.outbox.sequence, "a persist that was never issued is synced")
         for ticket in core.outbox.settle(sequence):
@@ -174,58 +174,59 @@ class Raft:
             committing.advance(core)
 
     def applied(self, index: Index) -> None:
-        """Tell that everything up to `index` is applied."""
+        """Called when everything up to `index` is applied."""
         self._core.log.applied_to(index)
         membership.leave_joint(self._core)
 
     def snapshot_installed(self, snapshot: Snapshot) -> None:
-        """Tell that the snapshot now stands for the log, which is empty above it.
+        """Called when the snapshot has replaced the log, which is empty above it.
 
-        Before replacing the log, without stepping in between: see that `pending_snapshot` is still
-        this one, that `ready` holds no persist and that none is outstanding, and that no page of
-        `committed` is still being applied: its effects would land on the installed state.
+        Before it replaces the log, and without stepping in between, the driver must check that
+        `pending_snapshot` is still this one, that `ready` holds no persist and none is outstanding,
+        and that no page of `committed` is being applied: its effects would land on the installed
+        state.
 
         Raises:
-            InvariantViolation: one of these does not hold.
+            InvariantViolation: one of these conditions is not met.
         """
         snapshots.installed(self._core, snapshot)
 
     def snapshot_failed(self, snapshot: Snapshot) -> None:
-        """Tell that the snapshot was refused or could not be fetched."""
+        """Called when the snapshot was refused or could not be fetched."""
         snapshots.failed(self._core, snapshot)
 
     def snapshot_sent(self, peer: NodeId, *, delivered: bool) -> None:
-        """Tell that streaming a snapshot to this peer ended."""
+        """Called when streaming a snapshot to this peer has ended."""
         progress = self._core.peers.get(peer)
         if progress is not None and not delivered:
             snapshots.give_up(progress)
 
     def unreachable(self, peer: NodeId) -> None:
-        """Tell that sending to this peer failed: messages are lost."""
+        """Called when sending to this peer failed, so that messages were lost."""
         progress = self._core.peers.get(peer)
         if progress is not None:
             replication.messages_lost(progress)
 
     def hung_up(self, peer: NodeId) -> None:
-        """Tell that the connection on which this peer sends to us broke, and no other is open.
+        """Called when this peer's connection to us broke and no other is open.
 
-        If it was our leader, an election begins sooner than its silence alone would allow. Telling
-        it of a leader that works costs it nothing.
+        If the peer was our leader, an election begins sooner than after a timeout. A false alarm
+        does not harm a working leader.
         """
         if self._core.role is FOLLOWER and self._core.leader == peer:
             election.leader_hung_up(self._core)
 
-    # What there is to do.
+    # Work for the driver.
 
     def ready(self) -> Ready | None:
-        """Hand out everything that waits, once. None if nothing does."""
+        """Returns all pending work, each item once, or None if there is none."""
         core = self._core
         log, outbox, answers = core.log, core.outbox, core.reads
         if core.role is LEADER:
             if answers.waiting:
                 reads.begin_round(core)
             replication.send_appends(core)
-        # Asked after every event of every node, and mostly there is nothing.
+        # Fast path: this runs after every event of every node, and usually there is no work.
         unstable = log.taken < log.last_index or log.truncated_from is not None
         writes = core.unsaved or outbox.promises or unstable
         applies = log.commit > log.applying and log.has_committed
@@ -251,11 +252,11 @@ class Raft:
         promises = core.outbox.take_promises()
         return Persist(sequence, hard_state, truncate_from, entries, core.log.commit, promises)
 
-    # What can be seen.
+    # Read-only state.
 
     @property
     def standing(self) -> tuple[Term, Role, Index, Index]:
-        """Term, role, commit index and last index, for whoever looks at all again and again."""
+        """Term, role, commit index and last index in one call, for callers that poll them."""
         core = self._core
         log = core.log
         return core.term, core.role, log.commit, log.last_index
@@ -272,22 +273,22 @@ class Raft:
 
     @property
     def candidate(self) -> NodeId | None:
-        """Who began the current term, or was elected in it; None where no mandate says so."""
+        """The node that began or won the current term; None if there is no proof of either."""
         return self._core.mandate.candidate if self._core.mandate else None
 
     @property
     def unproven(self) -> Mapping[NodeId, int]:
-        """How often each node claimed what no quorum known here has signed."""
+        """How often each node claimed a term, leadership or a vote without valid signatures."""
         return MappingProxyType(self._core.unproven)
 
     @property
     def double_voters(self) -> frozenset[NodeId]:
-        """Who signed votes for two leaders of one term, as this node saw."""
+        """The nodes seen to have signed votes for two leaders of one term."""
         return frozenset(self._core.double_voters)
 
     @property
     def elected(self) -> NodeId | None:
-        """Who was elected in the current term, as far as known: nobody else's entries are taken."""
+        """The winner of the current term, if known. Only its entries are accepted."""
         return self._core.elected
 
     @property
@@ -317,7 +318,7 @@ class Raft:
 
     @property
     def progress(self) -> Mapping[NodeId, Progress]:
-        """What a leader knows of its followers; empty on others. To look at, not to change."""
+        """A leader's view of its followers; empty on other nodes. Must not be modified."""
         return MappingProxyType(self._core.peers)
 
     @property

@@ -1,8 +1,8 @@
 """Linearizable reads without a log entry: ReadIndex (dissertation, section 6.4).
 
-A read is confirmed by a heartbeat round that began after the read came; a round is a number that is
-never used again, so an old acknowledgement proves nothing new (etcd #20418). Nothing is confirmed
-before the leader has committed in its own term, for until then its commit index may be old.
+A read is confirmed by a heartbeat round that began after the read arrived. Round numbers are never
+reused, so an old acknowledgement cannot confirm a new read (etcd #20418). Nothing is confirmed
+before the leader has committed in its own term, because until then its commit index may be stale.
 """
 
 from twinledger.consensus import distance, heartbeats, quorum
@@ -14,7 +14,7 @@ from twinledger.consensus.types import LEADER, Index, ReadState
 
 
 def ask(core: Core, context: bytes) -> None:
-    """Begin a read of this node's own."""
+    """Begins a local read."""
     if core.role is LEADER:
         if not _take(core, PendingRead(context, core.node)):
             raise ReadsFull("too many reads wait to be confirmed")
@@ -28,7 +28,7 @@ def ask(core: Core, context: bytes) -> None:
 
 
 def on_request(core: Core, message: ReadRequest) -> None:
-    """Take a follower's read."""
+    """Queues a follower's read."""
     if core.role is not LEADER:
         core.drop(Reason.NOT_LEADER)
     elif not _take(core, PendingRead(message.context, message.sender)):
@@ -36,7 +36,7 @@ def on_request(core: Core, message: ReadRequest) -> None:
 
 
 def on_response(core: Core, message: ReadResponse) -> None:
-    """Take the leader's answer, if we asked and still count it as leader."""
+    """Accepts the response to a forwarded read, if its sender is still our leader."""
     if message.sender != core.leader or message.context not in core.reads.forwarded:
         core.drop(Reason.NOT_ASKED)
         return
@@ -45,23 +45,23 @@ def on_response(core: Core, message: ReadResponse) -> None:
 
 
 def tick(core: Core) -> None:
-    """Give up forwarded reads that found no answer within two election timeouts, or later.
+    """Aborts forwarded reads that are unanswered after two election timeouts plus two round trips.
 
-    The way to the leader and back, and the leader's own round, are one round trip each.
+    One round trip is for the request, the other for the leader's heartbeat round.
     """
     reads = core.reads
     if not reads.forwarded or core.leader is None:
         return
-    patience = core.election_ticks + distance.patience(core, core.leader, round_trips=2)
+    timeout = core.election_ticks + distance.patience(core, core.leader, round_trips=2)
     for context in list(reads.forwarded):
         reads.forwarded[context] += 1
-        if reads.forwarded[context] >= patience:
+        if reads.forwarded[context] >= timeout:
             del reads.forwarded[context]
             reads.aborted.append(context)
 
 
 def begin_round(core: Core) -> None:
-    """Begin one round for all reads that have none."""
+    """Begins one heartbeat round for all reads that have none."""
     reads = core.reads
     if not (reads.waiting and core.committed_in_own_term):
         return
@@ -73,7 +73,7 @@ def begin_round(core: Core) -> None:
 
 
 def confirm(core: Core) -> None:
-    """Answer the reads whose round a quorum has acknowledged."""
+    """Answers the reads whose round a quorum has acknowledged."""
     rounds = core.reads.rounds
     while rounds and rounds[0].number <= _acknowledged_round(core):
         confirmed = rounds.popleft()
@@ -97,7 +97,7 @@ def _answer(core: Core, read: PendingRead, index: Index) -> None:
 
 
 def _take(core: Core, read: PendingRead) -> bool:
-    """Have a read wait for the next round, unless its node has too many under way."""
+    """Queues a read for the next round. Returns False if its node has too many pending."""
     reads = core.reads
     if reads.pending[read.requester] >= core.settings.max_pending_reads:
         return False

@@ -1,4 +1,4 @@
-"""What the core wants done, and the order it must be done in.
+"""The work that the core hands to the driver, and the order in which it must be done.
 
 1. Send `messages` at once, in any order, losing what cannot be sent.
 2. Write `persist`, sync it, call `Raft.persisted(sequence)`, then send `persist.messages`. Persists
@@ -16,7 +16,7 @@ from twinledger.consensus.value import value
 
 @value
 class Persist:
-    """One atomic write. First truncate, then append, then note term, vote and commit."""
+    """One atomic write: first truncate, then append, then store term, vote and commit."""
 
     sequence: int
     """1, 2, 3, ... since start."""
@@ -26,16 +26,19 @@ class Persist:
     """Delete this index and everything above it, before appending."""
     entries: tuple[Entry, ...]
     commit: Index
-    """Store it with the rest. A configuration entry must never be durable without it: it is at
-    least that entry's warrant, whose commitment a power cut must not make us forget. It never
-    exceeds the last index of this and the earlier persists: a stored commit above the last stored
-    index means that the log was damaged."""
+    """The commit index, to be stored in the same write.
+
+    A configuration entry must never be durable without it: it is at least that entry's warrant, and
+    a power cut must not make us forget that the warrant is committed. It never exceeds the last
+    index of this and the earlier persists, so a stored commit above the last stored index means
+    that the log was damaged.
+    """
     messages: tuple[Message, ...]
-    """May leave only after this persist and all before it are synced."""
+    """May be sent only after this persist and all before it are synced."""
 
     @property
     def must_sync(self) -> bool:
-        """Whether anything here must reach the disk before the messages leave."""
+        """Whether anything here must reach the disk before the messages are sent."""
         return self.hard_state is not None or self.truncate_from is not None or bool(self.entries)
 
 
@@ -49,7 +52,7 @@ class SnapshotToInstall:
 
 @value
 class Ready:
-    """Everything that waits to be done."""
+    """All pending work."""
 
     messages: tuple[Message, ...]
     persist: Persist | None

@@ -1,7 +1,7 @@
-"""The leader's side of replication: what to send to whom, and what the answers mean.
+"""The leader's side of replication: sending Appends and handling the responses.
 
-Appends are made when the driver asks for work, not when something happens: whatever waits by then
-travels in one message, and no timer decides the size of a batch.
+Appends are built when the driver asks for work, not when an entry is proposed. All entries pending
+by then travel in one message, and no timer decides the size of a batch.
 """
 
 from twinledger.consensus import committing, distance, membership, transfer
@@ -19,7 +19,7 @@ from twinledger.consensus.types import Entry, Index, NodeId
 
 
 def wants_append(core: Core, progress: Progress) -> bool:
-    """Whether something should be sent to this follower now."""
+    """Returns whether something should be sent to this follower now."""
     if progress.state is not REPLICATE:
         return progress.state is PROBE and not progress.paused
     if progress.nudge:
@@ -30,10 +30,10 @@ def wants_append(core: Core, progress: Progress) -> bool:
 
 
 def send_appends(core: Core) -> None:
-    """Send to every follower all that its window lets through."""
+    """Sends every follower as much as its window allows."""
     log = core.log
     for peer, progress in core.peers.items():
-        # Asked after every event of a leader, and mostly a follower was sent everything.
+        # Fast path: this runs after every event of a leader, and usually all is sent.
         up_to_date = progress.next > log.last_index and progress.commit_sent >= log.commit
         if up_to_date and progress.state is REPLICATE and not progress.nudge:
             continue
@@ -42,13 +42,13 @@ def send_appends(core: Core) -> None:
 
 
 def _end(core: Core, progress: Progress) -> Index:
-    """Return the last entry this follower is to have."""
+    """Returns the last index that this follower should receive."""
     last = core.log.last_index
     return last if progress.removed_at is None else min(progress.removed_at, last)
 
 
 def _tellable(core: Core, progress: Progress) -> Index:
-    """Return how much of our commit index the follower can use: not past what it was sent."""
+    """Returns our commit index, capped at the last entry that the follower was sent."""
     return min(core.log.commit, Index(progress.next - 1))
 
 
@@ -77,7 +77,7 @@ def _send_append(core: Core, peer: NodeId, progress: Progress) -> None:
 
 
 def _next_entries(core: Core, progress: Progress) -> tuple[Entry, ...]:
-    """A probe finds out whether one entry is taken: the follower may not want any more yet."""
+    """Returns the entries to send. A probe has one, since the follower may not accept it yet."""
     settings = core.settings
     most = 1 if progress.state is PROBE else settings.max_append_entries
     high = min(_end(core, progress), progress.next + most - 1)
@@ -85,9 +85,9 @@ def _next_entries(core: Core, progress: Progress) -> tuple[Entry, ...]:
 
 
 def _offer_snapshot(core: Core, peer: NodeId, progress: Progress) -> None:
-    """Offer what stands in for the compacted entries; wait if the follower is away or we have none.
+    """Offers a snapshot for compacted entries, or pauses if there is none or the follower is away.
 
-    Reading state for a node that is down would be waste, so it must have been heard from lately.
+    Reading state for a node that is down would be wasted, so it must have responded recently.
     """
     away = progress.silent_ticks >= core.election_ticks
     snapshot = None if away else core.log.reader.snapshot()
@@ -100,9 +100,9 @@ def _offer_snapshot(core: Core, peer: NodeId, progress: Progress) -> None:
 
 
 def tick(core: Core) -> None:
-    """Repeat offers that stay open for long: the offer, or its answer, may have been lost.
+    """Repeats snapshot offers that stay open for long: the offer or its response may be lost.
 
-    The same offer is repeated, never a newer one, so that a slow transfer is not begun anew.
+    The same offer is repeated, never a newer one, so that a slow transfer does not restart.
     """
     for peer, progress in core.peers.items():
         if progress.snapshot is not None:
@@ -112,13 +112,13 @@ def tick(core: Core) -> None:
 
 
 def messages_lost(progress: Progress) -> None:
-    """Stop sending ahead to a follower that cannot be reached."""
+    """Stops pipelining to a follower that cannot be reached."""
     if progress.state is REPLICATE:
         progress.become_probe()
 
 
 def on_accepted(core: Core, progress: Progress, message: AppendAccepted) -> None:
-    """Take an acknowledgement: the follower holds our log, durably, up to its index."""
+    """Handles an acknowledgement: the follower durably holds our log up to its index."""
     if message.index > core.log.last_index:
         core.drop(Reason.IMPOSSIBLE_INDEX)
         return
@@ -126,8 +126,8 @@ def on_accepted(core: Core, progress: Progress, message: AppendAccepted) -> None
     if progress.state is SNAPSHOT and core.log.first_index <= progress.match + 1:
         progress.become_replicate()
     if news:
-        patience = distance.patience(core, message.sender, round_trips=1)
-        progress.judge_catch_up(core.log.last_index, patience)
+        timeout = distance.patience(core, message.sender, round_trips=1)
+        progress.judge_catch_up(core.log.last_index, timeout)
         committing.advance(core)
         if message.sender in core.peers:
             membership.part_if_told(core, message.sender)
@@ -135,10 +135,10 @@ def on_accepted(core: Core, progress: Progress, message: AppendAccepted) -> None
 
 
 def on_rejected(core: Core, progress: Progress, message: AppendRejected) -> None:
-    """Take a refusal: find where the logs may still match, one probe for a whole term.
+    """Handles a rejection: finds where the logs may still match, skipping a whole term per probe.
 
-    Below what the follower hints, no entry of ours with a higher term than its hint can match. The
-    log is searched only for the answer to a probe, or any number of refusals would hold us up.
+    Below the hinted index, none of our entries with a term above the hinted term can match. The log
+    is searched only for the response to a probe; otherwise a flood of rejections could stall us.
     """
     may_match = message.hint_index
     if message.hint_term > 0 and progress.is_probed(message.previous_index):
@@ -147,10 +147,10 @@ def on_rejected(core: Core, progress: Progress, message: AppendRejected) -> None
 
 
 def on_heartbeat_response(core: Core, progress: Progress, message: HeartbeatResponse) -> None:
-    """The follower is there. If it lacks something and nothing moves, what we sent is lost: ask.
+    """Handles a heartbeat response, and probes for loss if the follower lags without progress.
 
-    One heartbeat without progress is needed first: under load something is always on its way, and
-    asking past it would only be refused.
+    One heartbeat interval without progress must pass first: under load something is always in
+    flight, and an Append that overtakes it would only be rejected.
     """
     if message.round > core.reads.round:
         core.drop(Reason.NOT_ASKED)

@@ -22,11 +22,11 @@ from twinledger.consensus.types import (
 )
 
 _COUNTED: Final = 8
-"""A candidate's terms in a row are counted up to this, only to keep the numbers small."""
+"""A candidate's consecutive terms are counted up to this, only to keep the numbers small."""
 
 
 def enter_term(core: Core, mandate: Mandate) -> None:
-    """Go on in a higher term that a quorum agreed to, without a vote or a leader yet."""
+    """Enters a higher term that a quorum agreed to, without a vote or a leader yet."""
     invariant(mandate.term > core.term, "a term must never go back")
     core.term, core.vote, core.mandate = mandate.term, None, mandate
     core.unsaved = True
@@ -36,14 +36,14 @@ def enter_term(core: Core, mandate: Mandate) -> None:
 
 
 def become_follower(core: Core, leader: NodeId | None) -> None:
-    """Follow a leader, known or not, in this term."""
+    """Becomes a follower in this term; the leader may be unknown."""
     core.role = FOLLOWER
     core.leader, core.last_leader = leader, leader or core.last_leader
     _begin(core)
 
 
 def become_pre_candidate(core: Core) -> None:
-    """Ask around, without touching term or vote (dissertation, section 9.6)."""
+    """Becomes a pre-candidate, without changing term or vote (dissertation, section 9.6)."""
     invariant(core.role is not LEADER, "a leader has no reason to ask for votes")
     core.role = PRE_CANDIDATE
     core.leader = None
@@ -52,15 +52,15 @@ def become_pre_candidate(core: Core) -> None:
 
 
 def hurry(core: Core) -> None:
-    """Campaign within one election timeout instead of after one: up to all of it by chance.
+    """Shortens the drawn timeout so that the node campaigns within one election timeout.
 
-    For whoever knows that no leader is there, and may ask again at no cost: asking raises no term.
+    For a node that knows that there is no leader. Retrying is harmless: pre-votes raise no term.
     """
     core.election_timeout += 1 - core.election_ticks
 
 
 def become_candidate(core: Core, consents: Mandate) -> None:
-    """Enter the next term and vote for oneself. The vote counts only once it is durable."""
+    """Enters the next term and votes for itself. The vote counts only once it is durable."""
     invariant(core.role is not LEADER, "a leader has no reason to ask for votes")
     invariant(consents.term == core.term + 1, "terms are entered one by one")
     core.term, core.vote, core.mandate = consents.term, core.node, consents
@@ -73,7 +73,7 @@ def become_candidate(core: Core, consents: Mandate) -> None:
 
 
 def become_leader(core: Core, votes: Mandate) -> None:
-    """Lead the current term."""
+    """Becomes leader of the current term."""
     invariant(core.role is CANDIDATE, "only a candidate becomes leader")
     core.role = LEADER
     core.leader, core.mandate = core.node, votes
@@ -82,7 +82,7 @@ def become_leader(core: Core, votes: Mandate) -> None:
 
 
 def grant_vote(core: Core, candidate: NodeId) -> None:
-    """Vote, for the only time in this term. Being asked again holds up nothing."""
+    """Casts this term's only vote. A repeated request resets no timer."""
     invariant(core.vote in (None, candidate), "one vote a term")
     if core.vote is None:
         core.vote = candidate
@@ -92,11 +92,12 @@ def grant_vote(core: Core, candidate: NodeId) -> None:
 
 
 def _give_chance(core: Core, candidate: NodeId) -> None:
-    """Consent to no next term for a while, and for longer not to one of this candidate.
+    """Withholds pre-votes from all nodes for a while, and from this candidate for longer.
 
-    Else a node that campaigns again and again, and wants to win or not, could keep everybody moving
-    from term to term. Its wait doubles with each further term in a row, until it outlasts the
-    slowest node's: by answering late it can slow down one whose consent the others need.
+    Otherwise a node that campaigns again and again, whether it wants to win or not, could keep
+    everybody moving from term to term. Its back-off doubles with each consecutive term until it
+    outlasts the slowest node's timeout: by responding late, it can slow down a node whose pre-vote
+    the others need.
     """
     core.loyal_until = core.now + core.election_ticks // 2
     last = core.tried.get(candidate)
@@ -109,14 +110,14 @@ def _give_chance(core: Core, candidate: NodeId) -> None:
 
 
 def _longest_wait(core: Core) -> int:
-    """Return the ticks within which even the slowest node campaigns."""
+    """Returns the ticks within which even the slowest node campaigns."""
     return 2 * distance.longest(core)
 
 
 def forget_candidates(core: Core, leader: NodeId) -> None:
-    """Let all campaign again now that one leads, but not a leader of several short terms.
+    """Clears all back-offs now that there is a leader, except for a leader of several short terms.
 
-    Else it could win term after term, as it always knows first that one is over.
+    Otherwise that node could win term after term, as it always knows first that its term is over.
     """
     own = core.tried.get(leader)
     core.tried.clear()
@@ -125,9 +126,9 @@ def forget_candidates(core: Core, leader: NodeId) -> None:
 
 
 def disown(core: Core, sender: NodeId) -> None:
-    """Stop counting the sender as leader of this term (DESIGN, governed membership).
+    """Stops accepting the sender as leader of this term (docs/consensus.md, "Membership").
 
-    The election timer goes on from where it is: the sender no longer resets it.
+    The election timer keeps running: the sender no longer resets it.
     """
     core.leader, core.refused = None, sender
     core.loyal_until = core.now
@@ -135,7 +136,7 @@ def disown(core: Core, sender: NodeId) -> None:
 
 
 def _begin(core: Core) -> None:
-    """Leave everything behind that belonged to the role before."""
+    """Resets all state that belonged to the previous role."""
     core.election_elapsed = core.heartbeat_elapsed = 0
     core.election_timeout = core.settings.next_election_timeout(core.election_ticks)
     core.ordered = False
@@ -148,13 +149,13 @@ def _begin(core: Core) -> None:
 
 
 def abort_reads(core: Core) -> None:
-    """Give up the reads under way: whoever was to confirm them does not lead any more."""
+    """Aborts the pending reads, because the node that was to confirm them no longer leads."""
     reads = core.reads
     if not (reads.rounds or reads.waiting or reads.forwarded):
         reads.round = 0
         return
     begun = (read for started in core.reads.rounds for read in started.reads)
-    asked = (*begun, *core.reads.waiting)
-    local = (read.context for read in asked if read.requester == core.node)
+    pending = (*begun, *core.reads.waiting)
+    local = (read.context for read in pending if read.requester == core.node)
     aborted = [*core.reads.aborted, *local, *core.reads.forwarded]
     core.reads = Reads(ready=core.reads.ready, aborted=aborted)

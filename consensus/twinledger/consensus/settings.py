@@ -1,4 +1,4 @@
-"""The limits a core runs under. Times are ticks; what a tick lasts is the driver's business."""
+"""The limits of a core. Times are in ticks; the driver decides how long a tick lasts."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -13,32 +13,33 @@ class Settings:
 
     node: NodeId
     next_election_timeout: Callable[[int], int]
-    """Draws an election timeout from [n, 2 * n) ticks; n is the shortest that suits the network."""
+    """Draws an election timeout from [n, 2 * n) ticks, where n is the current minimum."""
     election_ticks: int = 10
-    """The shortest election timeout where messages take no time; see `Raft.pace`."""
+    """The minimum election timeout on a network without latency; see `Raft.set_round_trips`."""
     heartbeat_ticks: int = 1
     max_append_bytes: int = 1 << 20
-    """Of one Append. One entry always fits, however large."""
+    """The size limit of one Append. One entry always fits, however large."""
     max_append_entries: int = 1024
     max_inflight_messages: int = 64
-    """Appends on their way to one follower."""
+    """Appends in flight to one follower."""
     max_inflight_bytes: int = 16 << 20
     max_uncommitted_bytes: int = 64 << 20
-    """Proposals beyond it are refused. One proposal is always taken when nothing waits."""
+    """Proposals beyond this are refused, unless nothing else is uncommitted."""
     max_committed_bytes_per_ready: int = 8 << 20
     max_cached_bytes: int = 16 << 20
     """Durable entries kept in memory, for followers and for applying."""
     max_pending_reads: int = 1024
-    """Of each node that asks."""
+    """Per requesting node."""
     begins_with: tuple[NodeId, ...] = ()
-    """Who votes where this node joins, if its operator knows that before its log does."""
+    """The voters of the cluster that this node joins, if its operator knows them before its log."""
     follow_few: bool = False
-    """Whether this node helps elect whom few signed for, itself among them, when nobody has led it
-    for long. Only a person can know that the others are gone for good, and that these are honest.
+    """Whether this node, after long without a leader, helps elect a candidate with only a few signers,
+    counting itself. Only an operator can know that the others are gone for good and these are
+    honest.
     """
 
     def __post_init__(self) -> None:
-        """Refuse limits under which nothing could move."""
+        """Refuses limits under which no progress is possible."""
         invariant(0 < self.heartbeat_ticks < self.election_ticks, "heartbeats must be the faster")
         windows = (self.max_append_entries, self.max_inflight_messages, self.max_inflight_bytes)
         invariant(min(windows) > 0, "every window needs room for one message")

@@ -1,6 +1,6 @@
-"""Snapshots as the core sees them: an offer, an outcome, and a log that begins again above.
+"""The core's part in snapshots: the offer, its outcome, and restarting the log above it.
 
-What a snapshot holds, how it travels and whether it is true is the driver's business.
+The driver is responsible for a snapshot's content, transport and verification.
 """
 
 from twinledger.consensus import following
@@ -13,7 +13,7 @@ from twinledger.consensus.ready import SnapshotToInstall
 
 
 def on_offer(core: Core, message: SnapshotOffer) -> None:
-    """Take an offer that would bring us forward; otherwise say what we hold already."""
+    """Accepts an offer that is ahead of our commit index; otherwise acknowledges that index."""
     if not following.accept_leader(core, message.sender):
         return
     offer = SnapshotToInstall(message.sender, message.snapshot)
@@ -26,7 +26,7 @@ def on_offer(core: Core, message: SnapshotOffer) -> None:
 
 
 def installed(core: Core, snapshot: Snapshot) -> None:
-    """Begin again above the snapshot."""
+    """Restarts the log above the installed snapshot."""
     offered = core.offered
     invariant(offered is not None and offered.snapshot == snapshot, "nobody asked for this")
     written = not (core.outbox.tickets or core.outbox.promises or core.log.has_unstable)
@@ -40,7 +40,7 @@ def installed(core: Core, snapshot: Snapshot) -> None:
 
 
 def failed(core: Core, snapshot: Snapshot) -> None:
-    """Forget an offer that came to nothing, and tell the leader."""
+    """Drops a failed offer and notifies the leader."""
     offered = core.offered
     if offered is None or offered.snapshot != snapshot:
         return
@@ -50,7 +50,7 @@ def failed(core: Core, snapshot: Snapshot) -> None:
 
 
 def on_status(core: Core, progress: Progress, message: SnapshotStatus) -> None:
-    """A follower gave up: probe it again, after its next heartbeat."""
+    """Handles a follower's failed snapshot: probes again after its next heartbeat response."""
     if progress.snapshot is None or progress.snapshot.index != message.index:
         core.drop(Reason.NOT_ASKED)
         return
@@ -58,7 +58,7 @@ def on_status(core: Core, progress: Progress, message: SnapshotStatus) -> None:
 
 
 def give_up(progress: Progress) -> None:
-    """Return to probing, but not before the follower is heard from."""
+    """Returns to probing, paused until the follower responds."""
     if progress.state is SNAPSHOT:
         progress.become_probe()
         progress.paused = True

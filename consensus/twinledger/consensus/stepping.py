@@ -1,4 +1,4 @@
-"""Where each message goes: first what its term says, then what its class says."""
+"""Message dispatch: first by the message's term, then by its class."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -39,7 +39,7 @@ from twinledger.consensus.types import LEADER, Term
 
 
 def step(core: Core, message: Message) -> None:
-    """Take one message, or drop it and count why."""
+    """Handles one message, or drops it and counts the reason."""
     reason = validation.fault(core.node, message)
     if reason is None and message.sender in core.configurations[0][1].removed:
         reason = _removed_fault(core, message)
@@ -54,21 +54,21 @@ def step(core: Core, message: Message) -> None:
 
 
 def _removed_fault(core: Core, message: Message) -> Reason | None:
-    """Refuse to hear a node whose removal is committed, unless we still bring it that news.
+    """Returns a reason to drop a removed node's message, unless we still replicate to it.
 
-    Senders that are merely unknown are heard: a configuration that names them may be in the log of
-    everyone but us (dissertation, section 4.1). So is one that was removed so long ago that the
-    configuration has forgotten it: it can win no election and holds none up. That senders are who
-    they say, and nodes of the ledger, is the transport's task.
+    Unknown senders are accepted: a configuration that names them may be in every log but ours
+    (dissertation, section 4.1). So is a node removed so long ago that the configuration has
+    forgotten it: it can neither win nor delay an election. The transport authenticates senders and
+    checks that the ledger names them.
     """
     return None if message.sender in core.peers else Reason.REMOVED_SENDER
 
 
 def _settle_terms(core: Core, message: Message) -> Reason | None:
-    """Adopt a higher term, answer a lower one. Return why the message goes no further, if so."""
+    """Adopts a higher term or answers a lower one. Returns the reason to drop the message, if any."""
     term = message.term
     if isinstance(message, PreVoteRequest):
-        term = Term(term - 1)  # it asks about the one after its own
+        term = Term(term - 1)  # the request names the term after the sender's own
     if term < core.term:
         _answer_past_term(core, message)
         return Reason.PAST_TERM
@@ -76,30 +76,30 @@ def _settle_terms(core: Core, message: Message) -> Reason | None:
         if election.loyal(core) and not believing.is_successor(core, message):
             return Reason.LEADER_ALIVE
     elif isinstance(message, PreVoteResponse) and message.granted:
-        return None  # of a term that we might campaign in
+        return None  # it names the term that we would campaign in
     if term == core.term:
         return None
     reason = _enter(core, term, message)
     if isinstance(message, PreVoteRequest):
-        return reason or Reason.LEADER_ALIVE  # the term that it brings gets its chance first
+        return reason or Reason.LEADER_ALIVE  # let the term just entered finish its election
     return reason
 
 
 def _enter(core: Core, term: Term, message: Message) -> Reason | None:
-    """Go on in a higher term if the message shows that a quorum agreed to it."""
+    """Enters a higher term if the message proves that a quorum agreed to it."""
     mandate: Mandate | None = getattr(message, "mandate", None)
-    shown = mandate is not None and mandate.term == term
-    if mandate is None or not shown or not believing.holds(core, message.sender, mandate):
+    same_term = mandate is not None and mandate.term == term
+    if mandate is None or not same_term or not believing.holds(core, message.sender, mandate):
         return Reason.UNPROVEN_TERM
     roles.enter_term(core, mandate)
     return None
 
 
 def _answer_past_term(core: Core, message: Message) -> None:
-    """Tell a sender of the past about our term, for it may wait for us for ever otherwise.
+    """Sends our term to a sender in a past term, which might otherwise wait for us for ever.
 
-    So a leader of the past steps down and we, who are stuck in a higher term and cannot win, come
-    back in one that everybody shares.
+    A leader of a past term then steps down, and this node, stuck in a higher term that it cannot
+    win, rejoins in a term that everybody shares.
     """
     if isinstance(message, PreVoteRequest | Append | Heartbeat | SnapshotOffer):
         core.send(StaleTerm(core.node, message.sender, core.term, core.mandate))
@@ -108,11 +108,11 @@ def _answer_past_term(core: Core, message: Message) -> None:
 
 
 def _from_follower(
-    take: Callable[[Core, Progress, Any], None],
+    handler: Callable[[Core, Progress, Any], None],
 ) -> Callable[[Core, Any], None]:
-    """Let only a leader hear this, and only from whom it replicates to."""
+    """Wraps a handler so that it runs only on a leader, and only for a tracked follower."""
 
-    def hear(core: Core, message: Any) -> None:
+    def handle(core: Core, message: Any) -> None:
         if core.role is not LEADER:
             core.drop(Reason.NOT_LEADER)
             return
@@ -120,9 +120,9 @@ def _from_follower(
         if progress is None:
             core.drop(Reason.UNKNOWN_SENDER)
             return
-        take(core, progress, message)
+        handler(core, progress, message)
 
-    return hear
+    return handle
 
 
 def _on_heartbeat_response(core: Core, progress: Progress, message: HeartbeatResponse) -> None:
@@ -131,7 +131,7 @@ def _on_heartbeat_response(core: Core, progress: Progress, message: HeartbeatRes
 
 
 def _has_said_all(_core: Core, _message: StaleTerm) -> None:
-    """Do nothing: all it had to say was its term."""
+    """Does nothing: the message carries only its term, which is already handled."""
 
 
 HANDLERS: Final[Mapping[type[Message], Callable[[Core, Any], None]]] = {
@@ -145,14 +145,14 @@ HANDLERS: Final[Mapping[type[Message], Callable[[Core, Any], None]]] = {
     AppendRejected: _from_follower(replication.on_rejected),
     HeartbeatResponse: _from_follower(_on_heartbeat_response),
     SnapshotStatus: _from_follower(snapshots.on_status),
-    # About elections.
+    # Elections.
     PreVoteRequest: election.on_pre_vote_request,
     PreVoteResponse: election.on_pre_vote_response,
     VoteRequest: election.on_vote_request,
     VoteResponse: election.on_vote_response,
-    # Of reads, and of terms.
+    # Reads and terms.
     ReadRequest: reads.on_request,
     ReadResponse: reads.on_response,
     StaleTerm: _has_said_all,
 }
-"""What each class of message sets off, once its term is settled."""
+"""The handler of each message class, called after the term has been checked."""

@@ -1,4 +1,4 @@
-"""Handing leadership over (dissertation, section 3.10): catch up, tell it, take no proposals."""
+"""Leadership transfer (dissertation, 3.10): stop proposals, catch the target up, send TimeoutNow."""
 
 from twinledger.consensus import distance
 from twinledger.consensus.core import Core
@@ -9,7 +9,7 @@ from twinledger.consensus.types import LEADER, NodeId, Term
 
 
 def begin(core: Core, to: NodeId) -> None:
-    """Begin to hand over. Asking again for the same node changes nothing."""
+    """Begins a transfer. Repeating it for the same node changes nothing."""
     if core.role is not LEADER:
         raise NotLeader(core.leader)
     if to not in core.peers or not core.configuration.is_voter(to):
@@ -20,23 +20,24 @@ def begin(core: Core, to: NodeId) -> None:
 
 
 def hand_over_if_caught_up(core: Core) -> None:
-    """Tell the target to campaign, once it holds everything we do."""
+    """Sends TimeoutNow to the target once it holds our whole log."""
     target = core.transferee
     if target is not None and core.peers[target].match == core.log.last_index:
         core.send(order(core, target))
 
 
 def order(core: Core, successor: NodeId) -> TimeoutNow:
-    """Return the message that makes a voter campaign, and lets the others consent."""
+    """Returns the signed TimeoutNow that makes a voter campaign and the others grant pre-votes."""
     signed = statement(Statement.SUCCESSOR, Term(core.term + 1), successor)
     return TimeoutNow(core.node, successor, core.term, core.signatures.sign(signed))
 
 
 def tick(core: Core) -> None:
-    """Give up after a while, so that proposals are taken again.
+    """Aborts a transfer that takes too long, so that proposals are accepted again.
 
-    To catch up, and to ask for consents, takes the target one round trip each; so do the order and
-    its first message as a candidate. What is proposed before that one comes, it would lack.
+    Three round trips are allowed: one to catch up, one for the pre-votes, and one for TimeoutNow
+    and the target's first message as a candidate. The target would lack any entry proposed before
+    that message arrives.
     """
     if core.transferee is not None:
         core.transfer_elapsed += 1

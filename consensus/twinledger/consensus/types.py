@@ -1,4 +1,4 @@
-"""The words everything else here is written in: terms, indexes, entries and the durable vote."""
+"""The basic types: terms, indexes, entries and the hard state."""
 
 import hashlib
 import struct
@@ -11,12 +11,12 @@ Term = NewType("Term", int)
 Index = NewType("Index", int)
 NodeId = NewType("NodeId", str)
 
-# The place before the first entry, where the genesis hash stands.
+# The index before the first entry. Its hash is the genesis hash.
 START: Final = Index(0)
 HASH_BYTES: Final = 32
 # Numbers travel as u64; half the range keeps every sum of two of them encodable.
 MAX_NUMBER: Final = 2**62
-# What an entry costs besides its payload, so that many empty entries are not free.
+# The fixed cost of an entry besides its payload, so that empty entries count towards limits.
 ENTRY_OVERHEAD_BYTES: Final = 64
 
 _ENTRY_DOMAIN: Final = b"twinledger/v1/entry\x00"
@@ -24,7 +24,7 @@ _ENTRY_FIELDS: Final = struct.Struct(">QQB")
 
 
 class EntryKind(IntEnum):
-    """What an entry's payload is. The numbers are hashed and stored: never reuse one."""
+    """The kind of an entry's payload. The numbers are hashed and stored: never reuse one."""
 
     BLOCK = 1
     """Opaque to consensus. An empty payload is the no-op of a new leader."""
@@ -33,7 +33,7 @@ class EntryKind(IntEnum):
 
 
 class Role(StrEnum):
-    """What a node is in its current term (dissertation, section 3.3; pre-vote: 9.6)."""
+    """A node's role in its current term (dissertation, section 3.3; pre-vote: 9.6)."""
 
     FOLLOWER = "follower"
     PRE_CANDIDATE = "pre-candidate"
@@ -41,7 +41,7 @@ class Role(StrEnum):
     LEADER = "leader"
 
 
-# Members under names of their own: to ask an enum for one costs more than most steps do.
+# Aliases of the enum members: a lookup on the enum class costs more than most steps do.
 BLOCK: Final = EntryKind.BLOCK
 CONFIGURATION: Final = EntryKind.CONFIGURATION
 FOLLOWER: Final = Role.FOLLOWER
@@ -57,7 +57,7 @@ class Verdict(StrEnum):
     WAIT = "wait"
     """The driver has not executed the warrant height yet. Ask again later."""
     REFUSE = "refuse"
-    """The ledger at the warrant height says otherwise: whoever sent it is no leader of ours."""
+    """The ledger at the warrant height disagrees, so the sender is not accepted as leader."""
 
 
 @value
@@ -83,7 +83,7 @@ class HardState:
     term: Term
     vote: NodeId | None
     mandate: bytes = b""
-    """What a quorum signed about the term, encoded; empty for a term that nobody was elected in."""
+    """The encoded quorum proof of the term; empty for a term in which nobody was elected."""
 
 
 @value
@@ -97,7 +97,7 @@ class ReadState:
 def entry_hash(
     previous_hash: bytes, index: Index, term: Term, kind: EntryKind, payload: bytes
 ) -> bytes:
-    """Return the rolling hash of an entry.
+    """Returns the rolling hash of an entry.
 
     SHA-256 of: domain, previous entry's hash (32 bytes), index (u64, big endian), term (u64, big
     endian), kind (u8), SHA-256 of the payload. Index 0 has no entry: its hash is the genesis hash.
@@ -113,5 +113,5 @@ def entry_hash(
 def make_entry(
     previous_hash: bytes, index: Index, term: Term, kind: EntryKind, payload: bytes
 ) -> Entry:
-    """Return the entry that follows the one whose rolling hash is given."""
+    """Returns the entry that follows the one whose rolling hash is given."""
     return Entry(index, term, kind, payload, entry_hash(previous_hash, index, term, kind, payload))

@@ -1,6 +1,6 @@
-"""What can be known to be wrong about a message without looking at any state but our own id.
+"""Stateless checks of a message. They need nothing but our own id.
 
-Types are the transport's business: what comes here has the fields its class says it has.
+The transport guarantees the types: a message has the fields that its class declares.
 """
 
 from collections.abc import Callable, Mapping
@@ -26,7 +26,7 @@ from twinledger.consensus.types import CONFIGURATION, HASH_BYTES, MAX_NUMBER, No
 
 
 def fault(node: NodeId, message: Message) -> Reason | None:
-    """Return why this message cannot be right, or None."""
+    """Returns the reason why this message is invalid, or None."""
     if message.recipient != node:
         return Reason.WRONG_RECIPIENT
     if not message.sender or message.sender == node:
@@ -64,7 +64,7 @@ def _request_fault(message: PreVoteRequest | VoteRequest) -> Reason | None:
 
 
 def _is_place(index: int, term: int, message_term: int) -> bool:
-    """Whether a log can hold this term at this index, as a node of the message's term sees it."""
+    """Returns whether a log can have this term at this index, in the message's term."""
     return term <= message_term and (index == 0) == (term == 0)
 
 
@@ -83,7 +83,7 @@ def _append_fault(message: Append) -> Reason | None:
 
 
 def _entries_fault(message: Append) -> Reason | None:
-    """Check that the entries continue the previous one: indexes, terms, rolling hashes."""
+    """Checks that the entries continue the previous one: indexes, terms, rolling hashes."""
     index, term = message.previous_index, message.previous_term
     content = message.previous_hash
     for entry in message.entries:
@@ -135,4 +135,4 @@ _CHECKS: Final[Mapping[type[Message], Callable[[Any], Reason | None]]] = {
     SnapshotStatus: _index_fault,
     VoteRequest: _request_fault,
 }
-"""What else is checked of each class: every index, round, and term besides the message's own."""
+"""Further checks by message class: every index, round and term besides the message's own term."""

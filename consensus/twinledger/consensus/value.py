@@ -1,4 +1,4 @@
-"""How the core's values are made: immutable to the type checker, cheap to make when it runs."""
+"""The decorator for the core's values: immutable to the type checker, cheap to construct."""
 
 from dataclasses import dataclass
 from typing import TypeVar, dataclass_transform
@@ -8,9 +8,9 @@ Kind = TypeVar("Kind")
 
 @dataclass_transform(frozen_default=True)
 def value(kind: type[Kind]) -> type[Kind]:
-    """Make a dataclass of slots with equality and a hash, frozen for mypy only.
+    """Makes a dataclass with slots, equality and a hash, frozen for mypy only.
 
-    A frozen dataclass sets every field by way of `object.__setattr__`, which makes it three times
-    as expensive; messages are made for every step of every node.
+    A frozen dataclass sets every field through `object.__setattr__`, which makes construction three
+    times as expensive, and messages are created in every step of every node.
     """
     return dataclass(slots=True, unsafe_hash=True)(kind)
