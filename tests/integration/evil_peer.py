@@ -25,7 +25,7 @@ from tests.integration.test_floods import FLOODER, NO_CALLS
 from twinledger.client import Identity
 from twinledger.client import operations as op
 from twinledger.consensus import Configuration, NodeId, Term
-from twinledger.consensus.mandate import Mandate, Statement, statement
+from twinledger.consensus.quorum_proof import Mandate, Statement, statement
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import open_channel

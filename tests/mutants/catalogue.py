@@ -113,7 +113,7 @@ MUTANTS = (
     Mutant(
         "stickiness-stops-transfers",
         "stepping.py",
-        "        if election.loyal(core) and not believing.is_successor(core, message):\n",
+        "        if election.loyal(core) and not proof_checks.is_successor(core, message):\n",
         "        if election.loyal(core):\n",
     ),
     Mutant(
@@ -150,7 +150,7 @@ MUTANTS = (
     Mutant(
         "term-taken-without-a-mandate",
         "stepping.py",
-        "not shown or not believing.holds(core, message.sender, mandate):",
+        "not shown or not proof_checks.holds(core, message.sender, mandate):",
         "not shown:",
     ),
     Mutant(
@@ -161,7 +161,7 @@ MUTANTS = (
     ),
     Mutant(
         "signatures-unchecked",
-        "believing.py",
+        "proof_checks.py",
         " for node, each in mandate.signatures if verify(node, signed, each)}",
         " for node, each in mandate.signatures}",
     ),
@@ -197,49 +197,49 @@ MUTANTS = (
     ),
     Mutant(
         "anybody-orders-a-successor",
-        "believing.py",
+        "proof_checks.py",
         "    if core.signatures.verify(core.leader, signed, request.order):\n",
         "    if True:\n",
     ),
     Mutant(
         "order-of-an-unknown-leader-held-against-its-successor",
-        "believing.py",
+        "proof_checks.py",
         " or request.term != core.term + 1:",
         ":",
     ),
     Mutant(
         "two-signers-are-always-enough",
-        "believing.py",
+        "proof_checks.py",
         " or silent <= _BEHIND_AFTER:",
         ":",
     ),
     Mutant(
         "one-signer-is-enough-for-a-laggard",
-        "believing.py",
+        "proof_checks.py",
         "    return len(owners) > liars",
         "    return len(owners) >= liars",
     ),
     Mutant(
         "laggard-follows-nobody-new",
-        "believing.py",
+        "proof_checks.py",
         "    if few and not _are_enough(core, signers, elected=mandate.elected):",
         "    if few:",
     ),
     Mutant(
         "a-laggard-convinces-itself",
-        "believing.py",
+        "proof_checks.py",
         "    if not core.settings.follow_few:\n",
         "    if False:\n",
     ),
     Mutant(
         "few-consents-are-enough-for-a-vote",
-        "believing.py",
+        "proof_checks.py",
         "        if not elected:\n",
         "        if False:\n",
     ),
     Mutant(
         "newcomer-elects-itself",
-        "believing.py",
+        "proof_checks.py",
         " and bool(known) and ",
         " and ",
     ),
@@ -269,7 +269,7 @@ MUTANTS = (
     ),
     Mutant(
         "forgeries-are-checked-without-end",
-        "believing.py",
+        "proof_checks.py",
         "    core.doubted[sender] = core.now + core.election_ticks",
         "    pass",
     ),
@@ -318,7 +318,7 @@ MUTANTS = (
     Mutant(
         "who-votes-twice-is-not-named",
         "following.py",
-        "believing.signed_both(core, sender, core.mandate, votes)",
+        "proof_checks.signed_both(core, sender, core.mandate, votes)",
         "set()",
     ),
     # Candidates who ask at once, and distance (E11).
@@ -342,25 +342,25 @@ MUTANTS = (
     ),
     Mutant(
         "distance-means-nothing",
-        "distance.py",
+        "latency.py",
         "3 * max(nearest, default=0) // 2",
         "0",
     ),
     Mutant(
         "who-answers-late-holds-up-elections",
-        "distance.py",
+        "latency.py",
         "min(max(least, 3 * max(nearest, default=0) // 2), longest(core))",
         "max(least, 3 * max(nearest, default=0) // 2)",
     ),
     Mutant(
         "distance-of-the-leader-counts",
-        "distance.py",
+        "latency.py",
         "if node != core.last_leader",
         "if True",
     ),
     Mutant(
         "nothing-takes-more-than-an-election-timeout",
-        "distance.py",
+        "latency.py",
         "core.election_ticks + round_trips * core.round_trips.get(node, 0)",
         "core.election_ticks",
     ),

@@ -10,7 +10,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.conftest import SEED_LINE
-from twinledger.consensus import believing
+from twinledger.consensus import proof_checks
 from twinledger.simulation import InvariantBroken, Lies, run
 
 GROUP = 10
@@ -84,14 +84,14 @@ def hunt(seeds: range) -> str:
 
 
 def test_who_believes_every_mandate_is_led_by_the_liar(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(believing, "holds", lambda _core, _sender, _mandate: True)
+    monkeypatch.setattr(proof_checks, "holds", lambda _core, _sender, _mandate: True)
     assert hunt(range(20)) in {"terms", "leaders"}
 
 
 def test_who_soon_believes_a_few_signers_is_led_by_the_liar(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(believing, "_BEHIND_AFTER", 2)
+    monkeypatch.setattr(proof_checks, "_BEHIND_AFTER", 2)
     assert hunt(range(100)) in {"terms", "leaders"}
 
 

@@ -39,7 +39,6 @@ from twinledger.consensus.errors import (
 )
 from twinledger.consensus.invariant import InvariantViolation, invariant
 from twinledger.consensus.log import LogReader
-from twinledger.consensus.mandate import Mandate, Signatures, Statement, statement
 from twinledger.consensus.messages import (
     Append,
     AppendAccepted,
@@ -60,6 +59,7 @@ from twinledger.consensus.messages import (
     VoteResponse,
 )
 from twinledger.consensus.progress import Progress, ProgressState
+from twinledger.consensus.quorum_proof import Mandate, Signatures, Statement, statement
 from twinledger.consensus.raft import Raft
 from twinledger.consensus.ready import Persist, Ready, SnapshotToInstall
 from twinledger.consensus.settings import Settings

@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from twinledger.consensus.configuration import Configuration
 from twinledger.consensus.dropped import Reason
 from twinledger.consensus.log import Log
-from twinledger.consensus.mandate import Mandate, Signatures
 from twinledger.consensus.messages import Message
 from twinledger.consensus.outbox import Outbox
 from twinledger.consensus.progress import Progress
+from twinledger.consensus.quorum_proof import Mandate, Signatures
 from twinledger.consensus.ready import SnapshotToInstall
 from twinledger.consensus.settings import Settings
 from twinledger.consensus.types import (

@@ -7,16 +7,15 @@ Pre-votes and votes are signed so that a candidate can present them; `quorum_pro
 
 from twinledger.consensus import (
     appending,
-    believing,
     heartbeats,
     membership,
+    proof_checks,
     quorum,
     roles,
     transfer,
 )
 from twinledger.consensus.core import Core
 from twinledger.consensus.dropped import Reason
-from twinledger.consensus.mandate import Mandate, Statement, statement
 from twinledger.consensus.messages import (
     PreVoteRequest,
     PreVoteResponse,
@@ -25,6 +24,7 @@ from twinledger.consensus.messages import (
     VoteResponse,
 )
 from twinledger.consensus.quorum import LOST, WON
+from twinledger.consensus.quorum_proof import Mandate, Statement, statement
 from twinledger.consensus.types import BLOCK, CANDIDATE, LEADER, PRE_CANDIDATE, NodeId, Term
 
 _RENEWED_AFTER = 100
@@ -182,7 +182,7 @@ def on_vote_request(core: Core, request: VoteRequest) -> None:
 def _lets_campaign(core: Core, mandate: Mandate, request: VoteRequest) -> bool:
     """Returns whether a quorum granted the sender pre-votes for this term."""
     named = (mandate.candidate, mandate.term, mandate.elected)
-    return named == (request.sender, core.term, False) and believing.holds(
+    return named == (request.sender, core.term, False) and proof_checks.holds(
         core, request.sender, mandate
     )
 
@@ -210,7 +210,7 @@ def _make_up_for(core: Core, voter: NodeId) -> None:
     proof. In the next term all voters can vote again.
     """
     may_lead = voter in core.peers and core.configuration.is_voter(voter)
-    if may_lead and core.transferee is None and not believing.has_votes(core):
+    if may_lead and core.transferee is None and not proof_checks.has_votes(core):
         transfer.begin(core, voter)
 
 

@@ -3,10 +3,9 @@
 from itertools import pairwise
 from typing import Final
 
-from twinledger.consensus import believing, committing, membership, roles
+from twinledger.consensus import committing, membership, proof_checks, roles
 from twinledger.consensus.core import Core
 from twinledger.consensus.dropped import Reason
-from twinledger.consensus.mandate import Mandate
 from twinledger.consensus.messages import (
     Append,
     AppendAccepted,
@@ -14,6 +13,7 @@ from twinledger.consensus.messages import (
     Heartbeat,
     HeartbeatResponse,
 )
+from twinledger.consensus.quorum_proof import Mandate
 from twinledger.consensus.types import CONFIGURATION, Entry, Index, NodeId, Term, Verdict
 
 _MORE_BYTES: Final = 64 << 10
@@ -28,7 +28,7 @@ def accept_leader(core: Core, sender: NodeId, votes: Mandate | None = None) -> b
     if core.leader not in (None, sender) or core.refused is not None:
         core.drop(Reason.SECOND_LEADER)
         if votes is not None and core.mandate is not None:
-            core.double_voters |= believing.signed_both(core, sender, core.mandate, votes)
+            core.double_voters |= proof_checks.signed_both(core, sender, core.mandate, votes)
         return False
     if core.leader is None:
         if core.elected != sender and not _shows_votes(core, sender, votes):
@@ -54,7 +54,7 @@ def _shows_votes(core: Core, sender: NodeId, votes: Mandate | None) -> bool:
         return False
     if (votes.candidate, votes.term) != (sender, core.term):
         return False
-    if believing.holds(core, sender, votes):
+    if proof_checks.holds(core, sender, votes):
         core.mandate, core.unsaved = votes, True
         return True
     return False

@@ -1,6 +1,6 @@
 """Heartbeats: they keep followers from campaigning, and their rounds confirm leadership."""
 
-from twinledger.consensus import distance, quorum, roles
+from twinledger.consensus import latency, quorum, roles
 from twinledger.consensus.core import Core
 from twinledger.consensus.messages import Heartbeat
 from twinledger.consensus.types import NodeId
@@ -10,7 +10,7 @@ def tick(core: Core) -> None:
     """Advances a leader's timers: sends heartbeats, and steps down if no quorum responds."""
     core.followed_at = core.now
     for peer, progress in core.peers.items():
-        progress.tick(core.log.last_index, distance.patience(core, peer, round_trips=1))
+        progress.tick(core.log.last_index, latency.patience(core, peer, round_trips=1))
     if not quorum_active(core):
         roles.become_follower(core, None)
         return

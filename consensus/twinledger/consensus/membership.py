@@ -13,7 +13,7 @@ The rules:
 
 from collections.abc import Callable, Mapping
 
-from twinledger.consensus import appending, believing, changes, heartbeats, roles, transfer
+from twinledger.consensus import appending, changes, heartbeats, proof_checks, roles, transfer
 from twinledger.consensus.configuration import Configuration, Nodes
 from twinledger.consensus.core import Core
 from twinledger.consensus.errors import (
@@ -56,7 +56,7 @@ def read_from_log(core: Core) -> None:
 def adopt(core: Core, entry: Entry) -> None:
     """Puts a configuration in force whose entry has just been appended."""
     core.configurations.append((entry.index, Configuration.decode(entry.payload)))
-    believing.settle(core)
+    proof_checks.settle(core)
     if core.role is LEADER:
         track_peers(core)
 

@@ -5,7 +5,7 @@ both once let a rejection advance the commit index (CCF, NSDI 2025).
 """
 
 from twinledger.consensus.configuration import Configuration
-from twinledger.consensus.mandate import Mandate
+from twinledger.consensus.quorum_proof import Mandate
 from twinledger.consensus.types import Entry, Index, NodeId, Term
 from twinledger.consensus.value import value
 

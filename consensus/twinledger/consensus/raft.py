@@ -6,9 +6,9 @@ from types import MappingProxyType
 from twinledger.consensus import (
     appending,
     committing,
-    distance,
     election,
     heartbeats,
+    latency,
     membership,
     reads,
     replication,
@@ -22,9 +22,9 @@ from twinledger.consensus.core import Core
 from twinledger.consensus.errors import NotLeader, ProposalsFull, TransferInProgress
 from twinledger.consensus.invariant import invariant
 from twinledger.consensus.log import Log, LogReader
-from twinledger.consensus.mandate import Mandate, Signatures
 from twinledger.consensus.messages import Message, Snapshot
 from twinledger.consensus.progress import Progress
+from twinledger.consensus.quorum_proof import Mandate, Signatures
 from twinledger.consensus.ready import Persist, Ready
 from twinledger.consensus.settings import Settings
 from twinledger.consensus.types import (
@@ -110,7 +110,7 @@ class Raft:
 
     def pace(self, round_trips: Mapping[NodeId, int]) -> None:
         """Adapts the timeouts to the round-trip times of the other nodes, given in ticks."""
-        distance.pace(self._core, round_trips)
+        latency.pace(self._core, round_trips)
 
     def step(self, message: Message) -> None:
         """Handles a message from a peer. Never raises because of its content: see `dropped`."""

@@ -5,7 +5,7 @@ reused, so an old acknowledgement cannot confirm a new read (etcd #20418). Nothi
 before the leader has committed in its own term, because until then its commit index may be stale.
 """
 
-from twinledger.consensus import distance, heartbeats, quorum
+from twinledger.consensus import heartbeats, latency, quorum
 from twinledger.consensus.core import Core, PendingRead, ReadRound
 from twinledger.consensus.dropped import Reason
 from twinledger.consensus.errors import NotLeader, ReadsFull
@@ -52,7 +52,7 @@ def tick(core: Core) -> None:
     reads = core.reads
     if not reads.forwarded or core.leader is None:
         return
-    timeout = core.election_ticks + distance.patience(core, core.leader, round_trips=2)
+    timeout = core.election_ticks + latency.patience(core, core.leader, round_trips=2)
     for context in list(reads.forwarded):
         reads.forwarded[context] += 1
         if reads.forwarded[context] >= timeout:

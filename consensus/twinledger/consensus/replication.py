@@ -4,7 +4,7 @@ Appends are built when the driver asks for work, not when an entry is proposed. 
 by then travel in one message, and no timer decides the size of a batch.
 """
 
-from twinledger.consensus import committing, distance, membership, transfer
+from twinledger.consensus import committing, latency, membership, transfer
 from twinledger.consensus.core import Core
 from twinledger.consensus.dropped import Reason
 from twinledger.consensus.messages import (
@@ -126,7 +126,7 @@ def on_accepted(core: Core, progress: Progress, message: AppendAccepted) -> None
     if progress.state is SNAPSHOT and core.log.first_index <= progress.match + 1:
         progress.become_replicate()
     if news:
-        timeout = distance.patience(core, message.sender, round_trips=1)
+        timeout = latency.patience(core, message.sender, round_trips=1)
         progress.judge_catch_up(core.log.last_index, timeout)
         committing.advance(core)
         if message.sender in core.peers:

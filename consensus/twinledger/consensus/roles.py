@@ -9,10 +9,10 @@ Term and vote change together with the role, so that no caller can forget one of
 from dataclasses import replace
 from typing import Final
 
-from twinledger.consensus import distance
+from twinledger.consensus import latency
 from twinledger.consensus.core import Candidacy, Core, Reads
 from twinledger.consensus.invariant import invariant
-from twinledger.consensus.mandate import Mandate
+from twinledger.consensus.quorum_proof import Mandate
 from twinledger.consensus.types import (
     CANDIDATE,
     FOLLOWER,
@@ -111,7 +111,7 @@ def _give_chance(core: Core, candidate: NodeId) -> None:
 
 def _longest_wait(core: Core) -> int:
     """Returns the ticks within which even the slowest node campaigns."""
-    return 2 * distance.longest(core)
+    return 2 * latency.longest(core)
 
 
 def forget_candidates(core: Core, leader: NodeId) -> None:

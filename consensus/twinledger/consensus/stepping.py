@@ -4,9 +4,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from twinledger.consensus import (
-    believing,
     election,
     following,
+    proof_checks,
     reads,
     replication,
     roles,
@@ -15,7 +15,6 @@ from twinledger.consensus import (
 )
 from twinledger.consensus.core import Core
 from twinledger.consensus.dropped import Reason
-from twinledger.consensus.mandate import Mandate
 from twinledger.consensus.messages import (
     Append,
     AppendAccepted,
@@ -35,6 +34,7 @@ from twinledger.consensus.messages import (
     VoteResponse,
 )
 from twinledger.consensus.progress import Progress
+from twinledger.consensus.quorum_proof import Mandate
 from twinledger.consensus.types import LEADER, Term
 
 
@@ -73,7 +73,7 @@ def _settle_terms(core: Core, message: Message) -> Reason | None:
         _answer_past_term(core, message)
         return Reason.PAST_TERM
     if isinstance(message, PreVoteRequest):
-        if election.loyal(core) and not believing.is_successor(core, message):
+        if election.loyal(core) and not proof_checks.is_successor(core, message):
             return Reason.LEADER_ALIVE
     elif isinstance(message, PreVoteResponse) and message.granted:
         return None  # it names the term that we would campaign in
@@ -89,7 +89,7 @@ def _enter(core: Core, term: Term, message: Message) -> Reason | None:
     """Enters a higher term if the message proves that a quorum agreed to it."""
     mandate: Mandate | None = getattr(message, "mandate", None)
     same_term = mandate is not None and mandate.term == term
-    if mandate is None or not same_term or not believing.holds(core, message.sender, mandate):
+    if mandate is None or not same_term or not proof_checks.holds(core, message.sender, mandate):
         return Reason.UNPROVEN_TERM
     roles.enter_term(core, mandate)
     return None

@@ -1,10 +1,10 @@
 """Leadership transfer (dissertation, 3.10): stop proposals, catch the target up, send TimeoutNow."""
 
-from twinledger.consensus import distance
+from twinledger.consensus import latency
 from twinledger.consensus.core import Core
 from twinledger.consensus.errors import NotLeader, TransferRefused
-from twinledger.consensus.mandate import Statement, statement
 from twinledger.consensus.messages import TimeoutNow
+from twinledger.consensus.quorum_proof import Statement, statement
 from twinledger.consensus.types import LEADER, NodeId, Term
 
 
@@ -41,5 +41,5 @@ def tick(core: Core) -> None:
     """
     if core.transferee is not None:
         core.transfer_elapsed += 1
-        if core.transfer_elapsed >= distance.patience(core, core.transferee, round_trips=3):
+        if core.transfer_elapsed >= latency.patience(core, core.transferee, round_trips=3):
             core.transferee = None

@@ -2,9 +2,9 @@
 
 from twinledger.consensus import quorum
 from twinledger.consensus.core import Core
-from twinledger.consensus.mandate import Mandate, Statement, statement
 from twinledger.consensus.messages import PreVoteRequest
 from twinledger.consensus.quorum import WON
+from twinledger.consensus.quorum_proof import Mandate, Statement, statement
 from twinledger.consensus.types import LEADER, NodeId
 
 _BEHIND_AFTER = 50

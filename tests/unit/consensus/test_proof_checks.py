@@ -37,8 +37,8 @@ from twinledger.consensus import (
     TimeoutNow,
     VoteRequest,
     VoteResponse,
-    believing,
     election,
+    proof_checks,
     statement,
 )
 from twinledger.consensus.election import loyal
@@ -372,7 +372,7 @@ def test_newcomers_lead_no_node_without_the_vote_of_a_member_that_it_knows() -> 
 
 def test_who_is_followed_by_few_signatures_is_replaced_with_everybodys_help() -> None:
     cluster = Cluster("abcd")
-    cluster.tick("b", times=believing._BEHIND_AFTER * ELECTION_TICKS + 1, settle=False)
+    cluster.tick("b", times=proof_checks._BEHIND_AFTER * ELECTION_TICKS + 1, settle=False)
     for _ in range(ELECTION_TICKS):
         cluster["b"].step(beat("a", 1, mandate(1, "a", *"ae", elected=True)))
         cluster["b"].tick()
@@ -387,7 +387,7 @@ def test_who_is_followed_by_few_signatures_is_replaced_with_everybodys_help() ->
 def test_a_node_with_an_old_configuration_follows_whom_two_nodes_voted_for(signers: str) -> None:
     cluster = Cluster("abcde")
     leading = beat("f", 5, mandate(5, "f", *signers, elected=True))
-    for _ in range(believing._BEHIND_AFTER * ELECTION_TICKS):
+    for _ in range(proof_checks._BEHIND_AFTER * ELECTION_TICKS):
         cluster["b"].step(leading)
         assert cluster["b"].term == 0
         cluster["b"].tick()
@@ -403,7 +403,7 @@ def test_who_is_cut_off_from_all_but_one_follows_that_one_only_when_its_operator
 ) -> None:
     """One liar could else have it commit what the others, who are down, never will."""
     cluster = Cluster("abcd", follow_few=follow_few)
-    cluster.tick("b", times=100 * believing._BEHIND_AFTER * ELECTION_TICKS, settle=False)
+    cluster.tick("b", times=100 * proof_checks._BEHIND_AFTER * ELECTION_TICKS, settle=False)
     cluster["b"].step(beat("c", 1, mandate(1, "c", *"bc", elected=True)))
     assert cluster["b"].leader == leader
 
@@ -415,7 +415,7 @@ def test_a_node_that_knew_seven_voters_follows_the_last_two_when_its_operator_sa
     follow_few: bool, signers: str, leader: NodeId | None
 ) -> None:
     cluster = Cluster("abcdefg", follow_few=follow_few)
-    cluster.tick("b", times=(believing._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
+    cluster.tick("b", times=(proof_checks._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
     cluster["b"].step(beat("c", 1, mandate(1, "c", *signers, elected=True)))
     assert cluster["b"].leader == leader
 
@@ -423,7 +423,7 @@ def test_a_node_that_knew_seven_voters_follows_the_last_two_when_its_operator_sa
 def test_no_few_who_are_cut_off_from_the_others_vote_for_each_other() -> None:
     """They consent, for they hear no leader. One liar among them could else lead them all."""
     cluster = Cluster("abcdef")
-    cluster.tick("b", times=(believing._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
+    cluster.tick("b", times=(proof_checks._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
     consents = mandate(1, "f", *"bcf")
     cluster["b"].step(VoteRequest(NodeId("f"), B, Term(1), Index(0), Term(0), consents))
     assert (cluster["b"].term, cluster["b"].vote) == (0, None)
@@ -541,7 +541,7 @@ def test_nodes_of_one_owner_do_not_convince_a_node_that_may_be_behind(
             SimulatedSignatures, "owner", lambda _, node, of=owners: of.get(node, node)
         )
         cluster = Cluster("abc")
-        cluster.tick("a", times=believing._BEHIND_AFTER * ELECTION_TICKS + 1, settle=False)
+        cluster.tick("a", times=proof_checks._BEHIND_AFTER * ELECTION_TICKS + 1, settle=False)
         cluster["a"].step(Heartbeat(NodeId("y"), NodeId("a"), Term(1), Index(0), 1, votes))
         assert cluster["a"].leader == leader
 
