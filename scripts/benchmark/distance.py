@@ -341,7 +341,7 @@ def _table(result: Result, lengths: tuple[int, ...]) -> str:
 def _soon(killed: Figure, round_trip_ms: int) -> int:
     """Return after how many kills writes went on as soon as they should."""
     settings, round_trip_s = ConsensusSection(), round_trip_ms / 1000
-    # Far from each other nodes wait longer for a leader: see `twinledger.consensus.latency.pace`.
+    # Far from each other nodes wait longer for a leader: see `twinledger.consensus.latency.adapt`.
     timeout_s = max(settings.election_ticks * settings.tick_ms / 1000, 1.5 * round_trip_s)
     bound_s = _FAILOVER * round_trip_s + timeout_s
     return sum(seconds <= bound_s for seconds in killed.seconds[round_trip_ms])

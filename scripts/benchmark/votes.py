@@ -17,9 +17,9 @@ from twinledger.consensus import (
     EntryKind,
     Heartbeat,
     Index,
-    Mandate,
     Message,
     NodeId,
+    QuorumProof,
     Term,
     make_entry,
 )
@@ -55,11 +55,11 @@ def main() -> None:
 
 
 def election(voters: int) -> tuple[float, int]:
-    """Return what each node does more, in ms, and the size of a mandate."""
+    """Return what each node does more, in ms, and the size of a proof."""
     held = {NodeId(f"node-{number}"): _credential(number) for number in range(voters)}
     records = NodeRecords(_ENDS[0], [_record(node, own) for node, own in held.items()], 0)
     signatures = NodeSignatures(_CHAIN, records, lambda: [held[_ENDS[0]]])
-    unsigned = Mandate(Term(7), _ENDS[0], elected=True, signatures=())
+    unsigned = QuorumProof(Term(7), _ENDS[0], elected=True, signatures=())
     quorum = sorted(held)[: voters // 2 + 1]
     signed = unsigned.statement
     votes = replace(

@@ -25,7 +25,7 @@ from tests.integration.test_floods import FLOODER, NO_CALLS
 from twinledger.client import Identity
 from twinledger.client import operations as op
 from twinledger.consensus import Configuration, NodeId, Term
-from twinledger.consensus.quorum_proof import Mandate, Statement, statement
+from twinledger.consensus.quorum_proof import QuorumProof, Statement, statement
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import open_channel
@@ -223,7 +223,7 @@ class EvilPeer:
         self._refuse = _bad_signatures
         term = Term(self._term + 1)
         forged = tuple((NodeId(name), os.urandom(64)) for name in sorted(self._others))
-        await self._lead(term, Mandate(term, NodeId(self.node.name), True, forged))
+        await self._lead(term, QuorumProof(term, NodeId(self.node.name), True, forged))
 
     async def lead_one_only(self) -> None:
         """Be elected, and let only one node know: it may then help nobody else to lead."""
@@ -238,7 +238,7 @@ class EvilPeer:
         """
         self._refuse = _bad_signatures
         term = Term(self._term + 1)
-        consents = await self._ask(Statement.CONSENT, term, pre_vote_request=self._long_log())
+        consents = await self._ask(Statement.PRE_VOTE, term, pre_vote_request=self._long_log())
         votes = await self._ask(Statement.VOTE, term, vote_request=self._long_log(consents))
         if len(votes.signatures) > (len(self._others) + 1) // 2:
             self.elected.set()
@@ -468,10 +468,10 @@ class EvilPeer:
         message.sender, message.recipient, message.term = self.node.name, to, term
         await self._send(to, _batch(message))
 
-    async def _lead(self, term: int, votes: Mandate | None = None) -> None:
+    async def _lead(self, term: int, votes: QuorumProof | None = None) -> None:
         shown = votes.encode() if votes else b""
         for number in range(1, round(1 / HEARTBEAT_S)):
-            heartbeat = pb.HeartbeatRound(round=number, mandate=shown)
+            heartbeat = pb.HeartbeatRound(round=number, proof=shown)
             await self._say(self._led, term, heartbeat=heartbeat)
             await asyncio.sleep(HEARTBEAT_S)
 
@@ -488,11 +488,11 @@ class EvilPeer:
     def _configuration(self) -> bytes:
         return Configuration(tuple(sorted(map(NodeId, (*self._others, self.node.name))))).encode()
 
-    def _long_log(self, consents: Mandate | None = None) -> pb.VoteQuestion:
+    def _long_log(self, consents: QuorumProof | None = None) -> pb.VoteQuestion:
         shown = consents.encode() if consents else b""
-        return pb.VoteQuestion(last_index=2**40, last_term=self._term, mandate=shown)
+        return pb.VoteQuestion(last_index=2**40, last_term=self._term, proof=shown)
 
-    async def _ask(self, kind: Statement, term: Term, **question: Any) -> Mandate:
+    async def _ask(self, kind: Statement, term: Term, **question: Any) -> QuorumProof:
         """Ask everybody once; return what was signed within a moment."""
         own = NodeId(self.node.name)
         signed = sign_with(self._own, self._layout.chain_id, statement(kind, term, own))
@@ -501,7 +501,7 @@ class EvilPeer:
         await self._say(self._others, term, **question)
         await asyncio.sleep(HEARTBEAT_S)
         signatures = tuple(sorted(self._signed.items()))
-        return Mandate(term, own, kind is Statement.VOTE, signatures)
+        return QuorumProof(term, own, kind is Statement.VOTE, signatures)
 
     def _leader(self) -> str:
         heartbeat = self._heard.get("heartbeat")

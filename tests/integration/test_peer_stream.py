@@ -9,8 +9,8 @@ import pytest
 from tests.integration.single_node import SingleNode, code_of
 from twinledger.consensus import (
     Index,
-    Mandate,
     NodeId,
+    QuorumProof,
     Term,
     VoteRequest,
 )
@@ -48,7 +48,7 @@ def hello(
 
 def vote_request(node: SingleNode, sender: str, recipient: str | None = None) -> ExchangeRequest:
     ends = NodeId(sender), NodeId(recipient or node.node_id)
-    unsigned = Mandate(Term(50), ends[0], elected=False, signatures=())
+    unsigned = QuorumProof(Term(50), ends[0], elected=False, signatures=())
     voters = [(voter, node.held[voter]) for voter in map(NodeId, (HONEST, OTHER))]
     signatures = tuple(
         (voter, sign_with(held, node.genesis.chain_id, unsigned.statement))

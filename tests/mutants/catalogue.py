@@ -34,7 +34,7 @@ MUTANTS = (
     Mutant(
         "promises-leave-before-the-sync",
         "core.py",
-        "        (self.outbox.promises if waits else self.outbox.messages).append(message)",
+        "        (self.outbox.after_sync if waits else self.outbox.messages).append(message)",
         "        self.outbox.messages.append(message)",
     ),
     Mutant(
@@ -46,13 +46,13 @@ MUTANTS = (
     Mutant(
         "own-vote-counted-before-the-sync",
         "election.py",
-        "    roles.become_candidate(core, consents)\n",
-        "    roles.become_candidate(core, consents)\n    own_vote_durable(core, core.term)\n",
+        "    roles.become_candidate(core, pre_votes)\n",
+        "    roles.become_candidate(core, pre_votes)\n    own_vote_durable(core, core.term)\n",
     ),
     Mutant(
         "candidate-asks-before-its-own-sync",
         "election.py",
-        "        core.promise(VoteRequest(",
+        "        core.send_after_sync(VoteRequest(",
         "        core.send(VoteRequest(",
     ),
     Mutant(
@@ -89,8 +89,8 @@ MUTANTS = (
     Mutant(
         "vote-survives-into-the-next-term",
         "roles.py",
-        "    core.term, core.vote, core.mandate = mandate.term, None, mandate\n",
-        "    core.term, core.mandate = mandate.term, mandate\n",
+        "    core.term, core.vote, core.proof = proof.term, None, proof\n",
+        "    core.term, core.proof = proof.term, proof\n",
     ),
     Mutant(
         "no-up-to-date-check",
@@ -113,8 +113,8 @@ MUTANTS = (
     Mutant(
         "stickiness-stops-transfers",
         "stepping.py",
-        "        if election.loyal(core) and not proof_checks.is_successor(core, message):\n",
-        "        if election.loyal(core):\n",
+        "        if election.is_sticky(core) and not proof_checks.is_successor(core, message):\n",
+        "        if election.is_sticky(core):\n",
     ),
     Mutant(
         "leader-never-checks-its-quorum",
@@ -125,7 +125,7 @@ MUTANTS = (
     Mutant(
         "stale-leader-is-not-told",
         "stepping.py",
-        "        core.send(StaleTerm(core.node, message.sender, core.term, core.mandate))",
+        "        core.send(StaleTerm(core.node, message.sender, core.term, core.proof))",
         "        pass",
     ),
     Mutant(
@@ -148,27 +148,27 @@ MUTANTS = (
     ),
     # Mandates (E9).
     Mutant(
-        "term-taken-without-a-mandate",
+        "term-taken-without-a-proof",
         "stepping.py",
-        "not shown or not proof_checks.holds(core, message.sender, mandate):",
-        "not shown:",
+        "not same_term or not proof_checks.is_valid(core, message.sender, proof):",
+        "not same_term:",
     ),
     Mutant(
-        "mandate-of-another-term",
+        "proof-of-another-term",
         "stepping.py",
-        "if mandate is None or not shown or",
-        "if mandate is None or",
+        "if proof is None or not same_term or",
+        "if proof is None or",
     ),
     Mutant(
         "signatures-unchecked",
         "proof_checks.py",
-        " for node, each in mandate.signatures if verify(node, signed, each)}",
-        " for node, each in mandate.signatures}",
+        " for node, each in proof.signatures if verify(node, signed, each)}",
+        " for node, each in proof.signatures}",
     ),
     Mutant(
         "leader-followed-without-votes",
         "following.py",
-        "if core.elected != sender and not _shows_votes(core, sender, votes):",
+        "if core.elected != sender and not _accept_votes(core, sender, votes):",
         "if False:",
     ),
     Mutant(
@@ -184,10 +184,10 @@ MUTANTS = (
         "    if votes.term != core.term:\n",
     ),
     Mutant(
-        "vote-without-consents",
+        "vote-without-pre_votes",
         "election.py",
-        "(mandate is None or not _lets_campaign(core, mandate, request))",
-        "mandate is None",
+        "(proof is None or not _allows_campaign(core, proof, request))",
+        "proof is None",
     ),
     Mutant(
         "forged-vote-counts",
@@ -198,7 +198,7 @@ MUTANTS = (
     Mutant(
         "anybody-orders-a-successor",
         "proof_checks.py",
-        "    if core.signatures.verify(core.leader, signed, request.order):\n",
+        "    if core.signatures.verify(core.leader, signed, request.transfer_signature):\n",
         "    if True:\n",
     ),
     Mutant(
@@ -222,7 +222,7 @@ MUTANTS = (
     Mutant(
         "laggard-follows-nobody-new",
         "proof_checks.py",
-        "    if few and not _are_enough(core, signers, elected=mandate.elected):",
+        "    if few and not _suffice_when_behind(core, signers, elected=proof.elected):",
         "    if few:",
     ),
     Mutant(
@@ -246,8 +246,8 @@ MUTANTS = (
     Mutant(
         "votes-forgotten-at-a-restart",
         "following.py",
-        "core.mandate, core.unsaved = votes, True",
-        "core.mandate = votes",
+        "core.proof, core.unsaved = votes, True",
+        "core.proof = votes",
     ),
     Mutant(
         "votes-of-dead-keys-never-renewed",
@@ -258,19 +258,19 @@ MUTANTS = (
     Mutant(
         "votes-not-renewed-for-new-voters",
         "election.py",
-        "    same_voters = core.configuration is core.asked\n",
+        "    same_voters = core.configuration is core.asked_configuration\n",
         "    same_voters = True\n",
     ),
     Mutant(
         "votes-that-are-needed-never-made-up-for",
         "election.py",
-        "        _make_up_for(core, response.sender)\n",
+        "        _transfer_if_vote_needed(core, response.sender)\n",
         "        pass\n",
     ),
     Mutant(
         "forgeries-are-checked-without-end",
         "proof_checks.py",
-        "    core.doubted[sender] = core.now + core.election_ticks",
+        "    core.unchecked_until[sender] = core.now + core.election_ticks",
         "    pass",
     ),
     Mutant(
@@ -280,9 +280,9 @@ MUTANTS = (
         "progress.answered",
     ),
     Mutant(
-        "mandate-not-persisted",
+        "proof-not-persisted",
         "core.py",
-        'self.mandate.encode() if self.mandate else b""',
+        'self.proof.encode() if self.proof else b""',
         'b""',
     ),
     Mutant(
@@ -294,7 +294,7 @@ MUTANTS = (
     Mutant(
         "term-gets-no-chance",
         "roles.py",
-        "    core.loyal_until = core.now + core.election_ticks // 2\n",
+        "    core.sticky_until = core.now + core.election_ticks // 2\n",
         "",
     ),
     Mutant(
@@ -306,19 +306,19 @@ MUTANTS = (
     Mutant(
         "others-get-no-turn",
         "election.py",
-        "    granted = _up_to_date(core, request) and not _had_its_chance(core, request.sender)\n",
+        "    granted = _up_to_date(core, request) and not _is_backed_off(core, request.sender)\n",
         "    granted = _up_to_date(core, request)\n",
     ),
     Mutant(
         "vote-asked-for-again-holds-up-elections",
         "roles.py",
-        "        core.election_elapsed = 0\n        _give_chance(core, candidate)\n",
-        "    core.election_elapsed = 0\n    _give_chance(core, candidate)\n",
+        "        core.election_elapsed = 0\n        _start_backoff(core, candidate)\n",
+        "    core.election_elapsed = 0\n    _start_backoff(core, candidate)\n",
     ),
     Mutant(
         "who-votes-twice-is-not-named",
         "following.py",
-        "proof_checks.signed_both(core, sender, core.mandate, votes)",
+        "proof_checks.double_voters(core, sender, core.proof, votes)",
         "set()",
     ),
     # Candidates who ask at once, and distance (E11).
@@ -349,7 +349,7 @@ MUTANTS = (
     Mutant(
         "who-answers-late-holds-up-elections",
         "latency.py",
-        "min(max(least, 3 * max(nearest, default=0) // 2), longest(core))",
+        "min(max(least, 3 * max(nearest, default=0) // 2), max_ticks(core))",
         "max(least, 3 * max(nearest, default=0) // 2)",
     ),
     Mutant(
@@ -380,25 +380,25 @@ MUTANTS = (
     Mutant(
         "broken-stream-means-nothing",
         "raft.py",
-        "            election.leader_hung_up(self._core)\n",
+        "            election.leader_disconnected(self._core)\n",
         "            pass\n",
     ),
     Mutant(
         "broken-stream-leaves-others-loyal",
         "election.py",
-        "    roles.hurry(core)\n    core.loyal_until = core.now\n",
-        "    roles.hurry(core)\n",
+        "    roles.shorten_timeout(core)\n    core.sticky_until = core.now\n",
+        "    roles.shorten_timeout(core)\n",
     ),
     Mutant(
         "pre-candidate-waits-for-a-whole-timeout",
         "roles.py",
-        "    core.leader = None\n    _begin(core)\n    hurry(core)\n",
-        "    core.leader = None\n    _begin(core)\n",
+        "    core.leader = None\n    _reset(core)\n    shorten_timeout(core)\n",
+        "    core.leader = None\n    _reset(core)\n",
     ),
     Mutant(
         "loser-waits-for-a-whole-timeout",
         "election.py",
-        "        roles.become_follower(core, None)\n        roles.hurry(core)\n",
+        "        roles.become_follower(core, None)\n        roles.shorten_timeout(core)\n",
         "        roles.become_follower(core, None)\n",
     ),
     # Quorums (CCF 1, M5).
@@ -532,7 +532,7 @@ MUTANTS = (
     Mutant(
         "leader-fills-the-logs-of-others",
         "following.py",
-        "if core.uncommitted_bytes > 2 * core.settings.max_uncommitted_bytes + _MORE_BYTES:",
+        "if core.uncommitted_bytes > 2 * core.settings.max_uncommitted_bytes + _SLACK_BYTES:",
         "if False:",
     ),
     Mutant(
@@ -629,8 +629,8 @@ MUTANTS = (
     Mutant(
         "commit-index-not-stored-with-the-entry",
         "raft.py",
-        "return Persist(sequence, hard_state, truncate_from, entries, core.log.commit, promises)",
-        "return Persist(sequence, hard_state, truncate_from, entries, START, promises)",
+        "return Persist(sequence, hard_state, truncate_from, entries, core.log.commit, after_sync)",
+        "return Persist(sequence, hard_state, truncate_from, entries, START, after_sync)",
     ),
     Mutant(
         "warrant-unchecked-by-followers",
@@ -659,7 +659,7 @@ MUTANTS = (
     Mutant(
         "refused-leader-is-still-followed",
         "following.py",
-        "        roles.disown(core, message.sender)\n",
+        "        roles.refuse_leader(core, message.sender)\n",
         "",
     ),
     # Transfer, reads, snapshots (E6, R1 to R3, L11).

@@ -25,7 +25,7 @@ def test_the_followers_of_a_killed_leader_elect_another_before_its_silence_would
     cluster.propose("a", b"acknowledged")
     cluster.crash("a")
     for name in "bcd":
-        cluster[name].hung_up(A)
+        cluster[name].disconnected(A)
 
     cluster.tick("b", times=ELECTION_TICKS)
 
@@ -35,7 +35,7 @@ def test_the_followers_of_a_killed_leader_elect_another_before_its_silence_would
 
 def test_a_leader_whose_stream_to_one_follower_broke_stays() -> None:
     cluster = led_by_a()
-    cluster["b"].hung_up(A)
+    cluster["b"].disconnected(A)
     assert cluster["b"].leader is None
 
     cluster.tick("b", times=ELECTION_TICKS)
@@ -52,7 +52,7 @@ def test_a_follower_that_hears_no_more_of_its_leader_asks_in_vain_for_as_long_as
 ):
     cluster = led_by_a()
     cluster.cuts.add(("a", "b"))
-    cluster["b"].hung_up(A)
+    cluster["b"].disconnected(A)
     cluster.tick(times=5 * PATIENCE)
 
     assert cluster.leaders() == ["a"]
@@ -67,7 +67,7 @@ def test_two_of_five_that_lost_their_leader_cannot_depose_it() -> None:
     cluster = led_by_a("abcde")
     cluster.cuts |= set(product("a", "bc"))
     for name in "bc":
-        cluster[name].hung_up(A)
+        cluster[name].disconnected(A)
     cluster.tick(times=5 * PATIENCE)
 
     assert cluster.leaders() == ["a"]
@@ -79,7 +79,7 @@ def test_a_quorum_that_lost_its_leader_elects_another_which_holds_what_was_commi
     cluster.propose("a", b"acknowledged")
     cluster.cuts |= set(product("a", "bcd"))
     for name in "bcd":
-        cluster[name].hung_up(A)
+        cluster[name].disconnected(A)
     cluster.tick("b", times=ELECTION_TICKS)
     assert (cluster.role("b"), cluster["b"].term) == (Role.LEADER, 2)
 
@@ -92,7 +92,7 @@ def test_a_quorum_that_lost_its_leader_elects_another_which_holds_what_was_commi
 def test_reads_under_way_are_given_up_when_the_stream_of_the_leader_breaks() -> None:
     cluster = led_by_a()
     cluster["b"].read_index(b"b1")
-    cluster["b"].hung_up(A)
+    cluster["b"].disconnected(A)
     cluster.nodes["b"].work()
     assert cluster.nodes["b"].aborted_reads == [b"b1"]
 
@@ -100,12 +100,12 @@ def test_reads_under_way_are_given_up_when_the_stream_of_the_leader_breaks() -> 
 def test_the_broken_stream_of_one_who_does_not_lead_means_nothing() -> None:
     cluster = led_by_a()
     for name, other in product("abcd", "bcd"):
-        cluster[name].hung_up(NodeId(other))
+        cluster[name].disconnected(NodeId(other))
     assert {cluster[name].leader for name in "abcd"} == {A}
     assert cluster.leaders() == ["a"]
 
 
 def test_a_leader_is_not_unseated_by_itself() -> None:
     cluster = led_by_a()
-    cluster["a"].hung_up(A)
+    cluster["a"].disconnected(A)
     assert cluster.leaders() == ["a"]

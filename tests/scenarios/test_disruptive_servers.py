@@ -11,15 +11,15 @@ from tests.unit.consensus.cluster import (
     ELECTION_TICKS,
     PATIENCE,
     Cluster,
-    mandate,
+    quorum_proof,
     vote_request,
 )
 from twinledger.consensus import (
     Index,
-    Mandate,
     NodeId,
     PreVoteRequest,
     PreVoteResponse,
+    QuorumProof,
     Role,
     StaleTerm,
     Term,
@@ -52,7 +52,7 @@ def test_a_node_that_raises_terms_without_being_let_disturbs_nobody() -> None:
     cluster = Cluster("abc")
     leader = cluster.elect("a")
     for term in map(Term, range(2, 30)):
-        own = mandate(term, "c", "c")
+        own = quorum_proof(term, "c", "c")
         for other in (A, B):
             cluster[other].step(VoteRequest(C, other, term, Index(9), Term(1), own))
             cluster[other].step(StaleTerm(C, other, term, own))
@@ -135,7 +135,7 @@ def test_nobody_consents_to_the_term_after_one_that_has_just_begun() -> None:
     for name in "abc":
         cluster.give_log(name, 1, term=1)
     cluster.stand("a")
-    begun = cluster.waiting(VoteRequest, recipient=D)[0].mandate
+    begun = cluster.waiting(VoteRequest, recipient=D)[0].proof
     cluster.crash("d")
 
     assert consents_to_d(cluster, begun) is None
@@ -162,18 +162,18 @@ def time_out_one_after_another(cluster: Cluster) -> None:
         cluster.restart(name)
 
 
-def consents_to_d(cluster: Cluster, begun: Mandate | None = None) -> Mandate | None:
+def consents_to_d(cluster: Cluster, begun: QuorumProof | None = None) -> QuorumProof | None:
     """Ask the others to let d campaign in the next term. Return the consents of a quorum, if any.
 
     `begun` shows them the present term; by default it is what their disks hold.
     """
-    stored = [Mandate.decode(cluster.disk(name).hard_state.mandate) for name in "abc"]
+    stored = [QuorumProof.decode(cluster.disk(name).hard_state.proof) for name in "abc"]
     begun = begun or max(stored, key=lambda each: each.term)
     term = Term(begun.term + 1)
     for name in (A, B, C):
         cluster[name].step(PreVoteRequest(D, name, term, Index(99), begun.term, begun))
     granted = cluster.waiting(PreVoteResponse, recipient=D, term=term, granted=True)
     signatures = {each.sender: each.signature for each in granted}
-    signatures |= dict(mandate(term, "d", "d").signatures)
-    consents = Mandate(term, D, False, tuple(sorted(signatures.items())))
+    signatures |= dict(quorum_proof(term, "d", "d").signatures)
+    consents = QuorumProof(term, D, False, tuple(sorted(signatures.items())))
     return consents if len(signatures) >= 3 else None

@@ -6,7 +6,7 @@ the same term: two leaders.
 
 import pytest
 
-from tests.unit.consensus.cluster import Cluster, mandate, vote, vote_request
+from tests.unit.consensus.cluster import Cluster, quorum_proof, vote, vote_request
 from twinledger.consensus import HardState, NodeId, Term, VoteRequest, VoteResponse
 
 
@@ -37,7 +37,7 @@ def test_a_vote_does_not_leave_before_it_is_synced() -> None:
     cluster.nodes["c"].hold_syncs = False
     (answer,) = cluster.nodes["c"].work()
 
-    consents = mandate(5, "a", *"abc").encode()
+    consents = quorum_proof(5, "a", *"abc").encode()
     assert cluster.disk("c").hard_state == HardState(Term(5), NodeId("a"), consents)
     assert answer == vote("c", "a", term=5)
 

@@ -5,7 +5,7 @@ it follow that leader, whose term is past for it. It shows the leader that a quo
 higher term: the leader steps down, a new term is shared by all, and the node is free.
 """
 
-from tests.unit.consensus.cluster import Cluster, mandate
+from tests.unit.consensus.cluster import Cluster, quorum_proof
 from twinledger.consensus import HardState, NodeId, StaleTerm, Term
 
 
@@ -14,7 +14,7 @@ def test_the_leader_learns_of_the_higher_term_and_all_meet_above_it() -> None:
     cluster.elect("a")
     cluster.crash("c")
     cluster.propose("a", b"one", b"two")
-    consents = mandate(9, "c", "b", "c")
+    consents = quorum_proof(9, "c", "b", "c")
     cluster.disk("c").hard_state = HardState(Term(9), NodeId("c"), consents.encode())
     cluster.restart("c")
 

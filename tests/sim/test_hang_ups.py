@@ -32,7 +32,7 @@ def test_streams_that_break_again_and_again_unseat_no_leader_that_works(seed: in
 
 
 def test_without_stickiness_they_would(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(election, "loyal", lambda _core: False)
+    monkeypatch.setattr(election, "is_sticky", lambda _core: False)
     assert run(1, 5, 5_000, **QUIET, faults=("hang-up",)).elections > 1
 
 

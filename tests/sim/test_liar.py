@@ -83,8 +83,8 @@ def hunt(seeds: range) -> str:
     pytest.fail(f"the mutant survived {len(seeds)} seeds")
 
 
-def test_who_believes_every_mandate_is_led_by_the_liar(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(proof_checks, "holds", lambda _core, _sender, _mandate: True)
+def test_who_believes_every_proof_is_led_by_the_liar(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(proof_checks, "is_valid", lambda _core, _sender, _proof: True)
     assert hunt(range(20)) in {"terms", "leaders"}
 
 

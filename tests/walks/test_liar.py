@@ -348,7 +348,7 @@ def test_a_node_that_seems_far_from_one_other_does_not_prevent_every_election(
         world.check()
         leader = world.leader
         liar, slow, _ = (site for site in world.up if site is not leader)
-        pace, tick, step, ask = Raft.pace, Raft.tick, Raft.step, election._ask_for_votes
+        pace, tick, step, ask = Raft.set_round_trips, Raft.tick, Raft.step, election._ask_for_votes
 
         def far_from_the_liar(raft: Raft, round_trips: Any) -> None:
             far = {NodeId(liar.node_id): 100} if ON.get() is slow.machine else {}
@@ -358,7 +358,7 @@ def test_a_node_that_seems_far_from_one_other_does_not_prevent_every_election(
             tick(raft)
             if ON.get() is liar.machine:
                 roles.become_pre_candidate(raft._core)
-                election._ask_for_consents(raft._core)
+                election._ask_for_pre_votes(raft._core)
 
         def never_answering(raft: Raft, message: Message) -> None:
             if ON.get() is not liar.machine or isinstance(message, PreVoteResponse | StaleTerm):
@@ -371,7 +371,7 @@ def test_a_node_that_seems_far_from_one_other_does_not_prevent_every_election(
             else:
                 ask(core, consents)
 
-        monkeypatch.setattr(Raft, "pace", far_from_the_liar)
+        monkeypatch.setattr(Raft, "set_round_trips", far_from_the_liar)
         world.run(asyncio.sleep(5))
         monkeypatch.setattr(Raft, "tick", always_asking)
         monkeypatch.setattr(Raft, "step", never_answering)

@@ -18,7 +18,7 @@ Read in this order:
 docs/consensus.md describes the protocol as a whole.
 """
 
-from twinledger.consensus.changes import begin_anew
+from twinledger.consensus.changes import recovery_configuration
 from twinledger.consensus.configuration import Configuration
 from twinledger.consensus.errors import (
     BadConfiguration,
@@ -59,7 +59,7 @@ from twinledger.consensus.messages import (
     VoteResponse,
 )
 from twinledger.consensus.progress import Progress, ProgressState
-from twinledger.consensus.quorum_proof import Mandate, Signatures, Statement, statement
+from twinledger.consensus.quorum_proof import QuorumProof, Signatures, Statement, statement
 from twinledger.consensus.raft import Raft
 from twinledger.consensus.ready import Persist, Ready, SnapshotToInstall
 from twinledger.consensus.settings import Settings
@@ -95,7 +95,6 @@ __all__ = [
     "InvariantViolation",
     "LeaderNotReady",
     "LogReader",
-    "Mandate",
     "Message",
     "NodeId",
     "NodeRemoved",
@@ -107,6 +106,7 @@ __all__ = [
     "Progress",
     "ProgressState",
     "ProposalsFull",
+    "QuorumProof",
     "Raft",
     "ReadRequest",
     "ReadResponse",
@@ -132,9 +132,9 @@ __all__ = [
     "VoteRequest",
     "VoteResponse",
     "WarrantNotCommitted",
-    "begin_anew",
     "entry_hash",
     "invariant",
     "make_entry",
+    "recovery_configuration",
     "statement",
 ]

@@ -77,7 +77,7 @@ def leave_joint(current: Configuration) -> Configuration:
     )
 
 
-def begin_anew(
+def recovery_configuration(
     current: Configuration, voters: Iterable[NodeId], warrant: Index, record: bytes
 ) -> Configuration:
     """Returns the configuration that starts a new epoch after a majority was lost for good.
@@ -107,7 +107,9 @@ def is_step(current: Configuration, target: Configuration) -> bool:
     learners = (*target.learners, *target.learners_next)
     try:
         if target.record:
-            return target == begin_anew(current, target.voters, target.warrant, target.record)
+            return target == recovery_configuration(
+                current, target.voters, target.warrant, target.record
+            )
         if current.joint:
             return target == leave_joint(current)
         return target == next_configuration(current, target.voters, learners, target.warrant)

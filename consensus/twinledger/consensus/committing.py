@@ -39,4 +39,4 @@ def raise_to(core: Core, index: Index) -> None:
         core.uncommitted_bytes = 0
     if core.offered is not None and core.offered.snapshot.index <= core.log.commit:
         core.offered, core.offer_is_new = None, False
-    membership.settle(core)
+    membership.prune_replaced(core)

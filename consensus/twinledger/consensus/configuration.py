@@ -134,11 +134,11 @@ def check(configuration: Configuration) -> None:
         raise BadConfiguration("a removed node is named twice, or too many are")
     if len(configuration.members) > _MAX_MEMBERS:
         raise BadConfiguration(f"a configuration has at most {_MAX_MEMBERS} nodes")
-    if not all(map(_has_room, removed.union(configuration.members))):
+    if not all(map(_fits_encoding, removed.union(configuration.members))):
         raise BadConfiguration(f"a node id has 1 to {_MAX_ID_BYTES} bytes of UTF-8")
 
 
-def _has_room(node: NodeId) -> bool:
+def _fits_encoding(node: NodeId) -> bool:
     try:
         return 0 < len(node.encode()) <= _MAX_ID_BYTES
     except UnicodeEncodeError:

@@ -14,7 +14,7 @@ from twinledger.consensus.log import Log
 from twinledger.consensus.messages import Message
 from twinledger.consensus.outbox import Outbox
 from twinledger.consensus.progress import Progress
-from twinledger.consensus.quorum_proof import Mandate, Signatures
+from twinledger.consensus.quorum_proof import QuorumProof, Signatures
 from twinledger.consensus.ready import SnapshotToInstall
 from twinledger.consensus.settings import Settings
 from twinledger.consensus.types import (
@@ -78,7 +78,7 @@ class Candidacy:
 
     term: Term
     in_a_row: int
-    at: int
+    began_at: int
     wait_ticks: int
     """For this many ticks after `began_at` the node gets no pre-vote, so others have a turn."""
 
@@ -93,7 +93,7 @@ class Core:
     signatures: Signatures
     term: Term
     vote: NodeId | None
-    mandate: Mandate | None
+    proof: QuorumProof | None
     """A quorum's signatures for this term: the pre-votes of its candidate, or the votes."""
     configurations: list[tuple[Index, Configuration]]
     """Ascending. The first is committed, those after it may still be truncated away."""
@@ -104,7 +104,7 @@ class Core:
     leader: NodeId | None = None
     last_leader: NodeId | None = None
     """The leader that this node followed most recently."""
-    refused: NodeId | None = None
+    refused_leader: NodeId | None = None
     """The leader of this term whose configuration entry our ledger refused."""
     election_elapsed: int = 0
     heartbeat_elapsed: int = 0
@@ -116,30 +116,30 @@ class Core:
     """Round-trip times to the peers in ticks, where known."""
     now: int = 0
     """Ticks since start."""
-    loyal_until: int = 0
+    sticky_until: int = 0
     """Until this tick the node ignores pre-vote requests (leader stickiness)."""
     followed_at: int = 0
     """The tick at which this node last heard from a leader, or led."""
-    tried: dict[NodeId, Candidacy] = field(default_factory=dict)
+    candidacies: dict[NodeId, Candidacy] = field(default_factory=dict)
     """Nodes that began a term or got our vote; cleared when another leads or one led for long."""
     yielded: set[NodeId] = field(default_factory=set)
     """The rival pre-candidates that this node has yielded to since it last heard from a leader."""
-    doubted: dict[NodeId, int] = field(default_factory=dict)
-    """For peers that sent an invalid signature: the tick until which theirs are rejected unchecked."""
+    unchecked_until: dict[NodeId, int] = field(default_factory=dict)
+    """After a peer's invalid signature: the tick until which its others are rejected unchecked."""
     unproven: dict[NodeId, int] = field(default_factory=dict)
     """How often each node claimed a term, leadership or a vote without valid signatures."""
     few_signed: bool = False
-    """Whether this term was accepted on fewer signatures than any quorum known here. The node follows
-    such a leader, but grants pre-votes to replace it.
+    """Whether this term was accepted on fewer signatures than any quorum known here. The node
+    follows such a leader, but grants pre-votes to replace it.
     """
     double_voters: set[NodeId] = field(default_factory=set)
     """The nodes that signed votes for two leaders of one term."""
-    ordered: bool = False
+    transfer_requested: bool = False
     """Whether the leader sent TimeoutNow to this follower."""
 
     votes: dict[NodeId, bytes] = field(default_factory=dict)
     """The signatures that this candidate or pre-candidate received; empty bytes for a refusal."""
-    asked: Configuration | None = None
+    asked_configuration: Configuration | None = None
     """The configuration whose voters this candidate or leader last asked for votes."""
     peers: dict[NodeId, Progress] = field(default_factory=dict)
     """Leader only: the other nodes that it replicates to, sorted."""
@@ -171,12 +171,12 @@ class Core:
     @property
     def elected(self) -> NodeId | None:
         """The winner of this term's election, if this node has seen a quorum's votes."""
-        return self.mandate.candidate if self.mandate and self.mandate.elected else None
+        return self.proof.candidate if self.proof and self.proof.elected else None
 
     @property
     def hard_state(self) -> HardState:
         """Term and vote, which must be durable before any message that depends on them is sent."""
-        return HardState(self.term, self.vote, self.mandate.encode() if self.mandate else b"")
+        return HardState(self.term, self.vote, self.proof.encode() if self.proof else b"")
 
     @property
     def committed_in_own_term(self) -> bool:
@@ -187,10 +187,10 @@ class Core:
         """Queues a message to be sent at once."""
         self.outbox.messages.append(message)
 
-    def promise(self, message: Message) -> None:
+    def send_after_sync(self, message: Message) -> None:
         """Queues a message to be sent once all state changes made so far are durable."""
         waits = self.outbox.tickets or self.unsaved or self.log.has_unstable
-        (self.outbox.promises if waits else self.outbox.messages).append(message)
+        (self.outbox.after_sync if waits else self.outbox.messages).append(message)
 
     def drop(self, reason: Reason) -> None:
         """Counts a dropped message."""

@@ -24,7 +24,7 @@ from twinledger.consensus.messages import (
     VoteResponse,
 )
 from twinledger.consensus.quorum import LOST, WON
-from twinledger.consensus.quorum_proof import Mandate, Statement, statement
+from twinledger.consensus.quorum_proof import QuorumProof, Statement, statement
 from twinledger.consensus.types import BLOCK, CANDIDATE, LEADER, PRE_CANDIDATE, NodeId, Term
 
 _RENEWED_AFTER = 100
@@ -45,13 +45,13 @@ def _may_vote(core: Core, node: NodeId) -> bool:
     return any(configuration.is_voter(node) for _, configuration in core.configurations)
 
 
-def loyal(core: Core) -> bool:
+def is_sticky(core: Core) -> bool:
     """Returns whether we heard from a leader too recently to help replace it (dissertation, 4.2.3).
 
     Also true shortly after entering this term or voting in it, so that its election can finish
     before the next one begins.
     """
-    return core.role is LEADER or core.now < core.loyal_until
+    return core.role is LEADER or core.now < core.sticky_until
 
 
 def timed_out(core: Core) -> None:
@@ -62,27 +62,27 @@ def timed_out(core: Core) -> None:
     core.offered, core.offer_is_new = None, False
     if promotable(core):
         roles.become_pre_candidate(core)
-        _ask_for_consents(core)
+        _ask_for_pre_votes(core)
 
 
-def leader_hung_up(core: Core) -> None:
+def leader_disconnected(core: Core) -> None:
     """Forgets the leader, because its stream to us broke and it may have crashed.
 
     If it is alive, the nodes that still hear from it refuse our pre-vote request and nothing
     changes.
     """
     roles.become_follower(core, None)
-    roles.hurry(core)
-    core.loyal_until = core.now
+    roles.shorten_timeout(core)
+    core.sticky_until = core.now
 
 
-def _ask_for_consents(core: Core, order: bytes = b"") -> None:
+def _ask_for_pre_votes(core: Core, transfer_signature: bytes = b"") -> None:
     """Requests pre-votes; `transfer_signature` is the leader's, if it is handing over to us."""
     term = Term(core.term + 1)
     for voter in _other_voters(core):
         newest = (core.log.last_index, core.log.last_term)
-        core.send(PreVoteRequest(core.node, voter, term, *newest, core.mandate, order))
-    _record_vote(core, core.node, _sign(core, Statement.CONSENT, term, core.node))
+        core.send(PreVoteRequest(core.node, voter, term, *newest, core.proof, transfer_signature))
+    _record_vote(core, core.node, _sign(core, Statement.PRE_VOTE, term, core.node))
 
 
 def renew_votes(core: Core) -> None:
@@ -91,25 +91,25 @@ def renew_votes(core: Core) -> None:
     A term may last for months. A node that returns or joins in that time knows neither the keys nor
     the nodes that voted when it began.
     """
-    same_voters = core.configuration is core.asked
+    same_voters = core.configuration is core.asked_configuration
     if same_voters and core.now % (_RENEWED_AFTER * core.settings.election_ticks):
         return
     _record_vote(core, core.node, _sign(core, Statement.VOTE, core.term, core.node))
     _ask_for_votes(core, None)
 
 
-def _ask_for_votes(core: Core, consents: Mandate | None) -> None:
-    core.asked = core.configuration
+def _ask_for_votes(core: Core, pre_votes: QuorumProof | None) -> None:
+    core.asked_configuration = core.configuration
     newest = (core.log.last_index, core.log.last_term)
     for voter in _other_voters(core):
-        core.promise(VoteRequest(core.node, voter, core.term, *newest, consents))
+        core.send_after_sync(VoteRequest(core.node, voter, core.term, *newest, pre_votes))
 
 
 def _campaign(core: Core) -> None:
     """Enters the next term and requests votes; the requests leave once our own vote is durable."""
-    consents = _mandate(core, Term(core.term + 1), elected=False)
-    roles.become_candidate(core, consents)
-    _ask_for_votes(core, consents)
+    pre_votes = _proof(core, Term(core.term + 1), elected=False)
+    roles.become_candidate(core, pre_votes)
+    _ask_for_votes(core, pre_votes)
 
 
 def own_vote_durable(core: Core, term: Term) -> None:
@@ -120,15 +120,15 @@ def own_vote_durable(core: Core, term: Term) -> None:
 
 def on_pre_vote_request(core: Core, request: PreVoteRequest) -> None:
     """Answers whether we would vote for the sender. Term and vote do not change."""
-    granted = _up_to_date(core, request) and not _had_its_chance(core, request.sender)
+    granted = _up_to_date(core, request) and not _is_backed_off(core, request.sender)
     term = request.term if granted else core.term
-    signature = _sign(core, Statement.CONSENT, term, request.sender) if granted else b""
+    signature = _sign(core, Statement.PRE_VOTE, term, request.sender) if granted else b""
     core.send(PreVoteResponse(core.node, request.sender, term, granted, signature))
     if granted:
         _yield_to(core, request)
 
 
-def consent_to_own_term(core: Core, request: PreVoteRequest) -> None:
+def pre_vote_for_own_term(core: Core, request: PreVoteRequest) -> None:
     """Grants a pre-vote for the term that we are already in, if we hear no leader in it.
 
     The sender may be unable to verify our proof of this term, because a key that signed it may no
@@ -136,8 +136,8 @@ def consent_to_own_term(core: Core, request: PreVoteRequest) -> None:
     This raises no term beyond ours.
     """
     sender, term = request.sender, request.term
-    if core.role is PRE_CANDIDATE and term == core.term and not _had_its_chance(core, sender):
-        signature = _sign(core, Statement.CONSENT, term, sender)
+    if core.role is PRE_CANDIDATE and term == core.term and not _is_backed_off(core, sender):
+        signature = _sign(core, Statement.PRE_VOTE, term, sender)
         core.send(PreVoteResponse(core.node, sender, term, granted=True, signature=signature))
 
 
@@ -154,10 +154,10 @@ def _yield_to(core: Core, request: PreVoteRequest) -> None:
         roles.become_follower(core, None)
 
 
-def _had_its_chance(core: Core, candidate: NodeId) -> bool:
+def _is_backed_off(core: Core, candidate: NodeId) -> bool:
     """Returns whether a candidate must still let others go first; `roles` sets for how long."""
-    last = core.tried.get(candidate)
-    return last is not None and core.now < last.at + last.wait_ticks
+    last = core.candidacies.get(candidate)
+    return last is not None and core.now < last.began_at + last.wait_ticks
 
 
 def on_vote_request(core: Core, request: VoteRequest) -> None:
@@ -166,8 +166,8 @@ def on_vote_request(core: Core, request: VoteRequest) -> None:
     The leader we follow is already elected. It asks again only to get votes that can be verified
     with the current keys.
     """
-    follows, mandate = core.leader == request.sender, request.mandate
-    if not follows and (mandate is None or not _lets_campaign(core, mandate, request)):
+    follows, proof = core.leader == request.sender, request.proof
+    if not follows and (proof is None or not _allows_campaign(core, proof, request)):
         core.drop_unproven(Reason.UNPROVEN_TERM, request.sender)
         return
     free = core.vote is None and (follows or core.leader is None)
@@ -176,34 +176,36 @@ def on_vote_request(core: Core, request: VoteRequest) -> None:
     if granted:
         roles.grant_vote(core, request.sender)
         signature = _sign(core, Statement.VOTE, core.term, request.sender)
-    core.promise(VoteResponse(core.node, request.sender, core.term, granted, signature))
+    core.send_after_sync(VoteResponse(core.node, request.sender, core.term, granted, signature))
 
 
-def _lets_campaign(core: Core, mandate: Mandate, request: VoteRequest) -> bool:
+def _allows_campaign(core: Core, proof: QuorumProof, request: VoteRequest) -> bool:
     """Returns whether a quorum granted the sender pre-votes for this term."""
-    named = (mandate.candidate, mandate.term, mandate.elected)
-    return named == (request.sender, core.term, False) and proof_checks.holds(
-        core, request.sender, mandate
+    named = (proof.candidate, proof.term, proof.elected)
+    return named == (request.sender, core.term, False) and proof_checks.is_valid(
+        core, request.sender, proof
     )
 
 
 def on_pre_vote_response(core: Core, response: PreVoteResponse) -> None:
     """Counts a response to our pre-vote request."""
     expected_term = Term(core.term + 1) if response.granted else core.term
-    expected = (core.role is PRE_CANDIDATE or core.ordered) and response.term == expected_term
-    _take_vote(core, response, Statement.CONSENT, expected=expected)
+    expected = (
+        core.role is PRE_CANDIDATE or core.transfer_requested
+    ) and response.term == expected_term
+    _count_vote(core, response, Statement.PRE_VOTE, expected=expected)
 
 
 def on_vote_response(core: Core, response: VoteResponse) -> None:
     """Counts a vote. A leader adds late and renewed votes to its proof, replacing older ones."""
     if core.role is LEADER and not response.granted:
-        _make_up_for(core, response.sender)
+        _transfer_if_vote_needed(core, response.sender)
     else:
         expected = core.role in (CANDIDATE, LEADER)
-        _take_vote(core, response, Statement.VOTE, expected=expected)
+        _count_vote(core, response, Statement.VOTE, expected=expected)
 
 
-def _make_up_for(core: Core, voter: NodeId) -> None:
+def _transfer_if_vote_needed(core: Core, voter: NodeId) -> None:
     """Transfers leadership to a voter that voted for another node, if its vote is now needed.
 
     When too many of the nodes or keys that elected a leader are gone, new nodes cannot verify its
@@ -214,7 +216,7 @@ def _make_up_for(core: Core, voter: NodeId) -> None:
         transfer.begin(core, voter)
 
 
-def _take_vote(
+def _count_vote(
     core: Core, response: PreVoteResponse | VoteResponse, kind: Statement, *, expected: bool
 ) -> None:
     """Counts a response, if it answers our current request and its signature is valid."""
@@ -235,15 +237,15 @@ def on_timeout_now(core: Core, message: TimeoutNow) -> None:
     if core.leader != message.sender or not promotable(core):
         core.drop(Reason.NOT_ASKED)
         return
-    core.ordered = True
+    core.transfer_requested = True
     core.votes.clear()
-    _ask_for_consents(core, message.order)
+    _ask_for_pre_votes(core, message.transfer_signature)
 
 
 def _record_vote(core: Core, voter: NodeId, signature: bytes) -> None:
     core.votes[voter] = signature
     if core.role is LEADER:
-        core.mandate = _mandate(core, core.term, elected=True)
+        core.proof = _proof(core, core.term, elected=True)
         return
     answers = {node: bool(each) for node, each in core.votes.items()}
     configuration = core.configuration
@@ -252,17 +254,17 @@ def _record_vote(core: Core, voter: NodeId, signature: bytes) -> None:
         _lead(core)
     elif result is WON:
         _campaign(core)
-    elif result is LOST and core.ordered:
-        core.ordered = False
+    elif result is LOST and core.transfer_requested:
+        core.transfer_requested = False
     elif result is LOST:
         roles.become_follower(core, None)
-        roles.hurry(core)
+        roles.shorten_timeout(core)
 
 
 def _lead(core: Core) -> None:
     """Becomes leader and appends the no-op that is needed to commit entries of earlier terms."""
     votes = dict(core.votes)
-    roles.become_leader(core, _mandate(core, core.term, elected=True))
+    roles.become_leader(core, _proof(core, core.term, elected=True))
     core.votes.update(votes)  # late votes are added to these
     membership.track_peers(core)
     heartbeats.broadcast(core)  # before any entry: followers accept none without the votes
@@ -270,11 +272,11 @@ def _lead(core: Core) -> None:
     appending.append_own(core, BLOCK, b"")
 
 
-def _mandate(core: Core, term: Term, *, elected: bool) -> Mandate:
+def _proof(core: Core, term: Term, *, elected: bool) -> QuorumProof:
     """Returns the proof made of the signatures that voters gave this candidate."""
     signed = [(node, each) for node, each in sorted(core.votes.items()) if each]
     signatures = tuple([(node, each) for node, each in signed if _may_vote(core, node)])
-    return Mandate(term, core.node, elected, signatures)
+    return QuorumProof(term, core.node, elected, signatures)
 
 
 def _sign(core: Core, kind: Statement, term: Term, candidate: NodeId) -> bytes:

@@ -30,7 +30,7 @@ class NotLeader(ConsensusError):
     """Only the leader can do this."""
 
     def __init__(self, leader: NodeId | None) -> None:
-        """`leader` is the leader this node knows of, if any."""
+        """Records the leader that this node knows of, if any."""
         super().__init__(f"not the leader; the leader is {leader or 'unknown'}")
         self.leader = leader
 
@@ -43,7 +43,7 @@ class TransferInProgress(ConsensusError):
     """The leader is handing over and accepts no proposals until that ends."""
 
     def __init__(self, to: NodeId) -> None:
-        """`to` is the node that is to lead next."""
+        """Records the node that is to lead next."""
         super().__init__(f"leadership is being handed to {to}")
         self.to = to
 
@@ -76,7 +76,7 @@ class NotCaughtUp(ConfigurationError):
     """A node must keep up as a learner before it may vote."""
 
     def __init__(self, node: NodeId) -> None:
-        """`node` is the one that lags."""
+        """Records the node that lags."""
         super().__init__(f"{node} has not caught up as a learner yet")
         self.node = node
 
@@ -85,7 +85,7 @@ class NodeRemoved(ConfigurationError):
     """A removed id never comes back."""
 
     def __init__(self, node: NodeId) -> None:
-        """`node` is the id that was removed earlier."""
+        """Records the id that was removed earlier."""
         super().__init__(f"{node} was removed earlier; a node that returns needs a new id")
         self.node = node
 

@@ -13,25 +13,25 @@ from twinledger.consensus.messages import (
     Heartbeat,
     HeartbeatResponse,
 )
-from twinledger.consensus.quorum_proof import Mandate
+from twinledger.consensus.quorum_proof import QuorumProof
 from twinledger.consensus.types import CONFIGURATION, Entry, Index, NodeId, Term, Verdict
 
-_MORE_BYTES: Final = 64 << 10
+_SLACK_BYTES: Final = 64 << 10
 """Allowance for entries that a leader appends despite its limit: no-ops and configurations."""
 
 
-def accept_leader(core: Core, sender: NodeId, votes: Mandate | None = None) -> bool:
+def accept_leader(core: Core, sender: NodeId, votes: QuorumProof | None = None) -> bool:
     """Accepts the sender as leader of this term if it was elected. Its votes are needed once."""
-    if core.refused == sender:
+    if core.refused_leader == sender:
         core.drop(Reason.REFUSED_LEADER)
         return False
-    if core.leader not in (None, sender) or core.refused is not None:
+    if core.leader not in (None, sender) or core.refused_leader is not None:
         core.drop(Reason.SECOND_LEADER)
-        if votes is not None and core.mandate is not None:
-            core.double_voters |= proof_checks.signed_both(core, sender, core.mandate, votes)
+        if votes is not None and core.proof is not None:
+            core.double_voters |= proof_checks.double_voters(core, sender, core.proof, votes)
         return False
     if core.leader is None:
-        if core.elected != sender and not _shows_votes(core, sender, votes):
+        if core.elected != sender and not _accept_votes(core, sender, votes):
             core.drop_unproven(Reason.UNPROVEN_LEADER, sender)
             return False
         roles.become_follower(core, sender)
@@ -40,11 +40,11 @@ def accept_leader(core: Core, sender: NodeId, votes: Mandate | None = None) -> b
     roles.forget_candidates(core, sender)
     core.yielded.clear()
     if not core.few_signed:
-        core.loyal_until = core.now + core.election_ticks
+        core.sticky_until = core.now + core.election_ticks
     return True
 
 
-def _shows_votes(core: Core, sender: NodeId, votes: Mandate | None) -> bool:
+def _accept_votes(core: Core, sender: NodeId, votes: QuorumProof | None) -> bool:
     """Returns whether a quorum voted for the sender in this term, and if so stores the proof.
 
     The sender need not present it again, even after a restart, when the keys that signed may no
@@ -54,8 +54,8 @@ def _shows_votes(core: Core, sender: NodeId, votes: Mandate | None) -> bool:
         return False
     if (votes.candidate, votes.term) != (sender, core.term):
         return False
-    if proof_checks.holds(core, sender, votes):
-        core.mandate, core.unsaved = votes, True
+    if proof_checks.is_valid(core, sender, votes):
+        core.proof, core.unsaved = votes, True
         return True
     return False
 
@@ -65,7 +65,7 @@ def on_heartbeat(core: Core, message: Heartbeat) -> None:
     if message.commit > core.log.last_index:
         core.drop(Reason.IMPOSSIBLE_INDEX)
         return
-    if accept_leader(core, message.sender, message.mandate):
+    if accept_leader(core, message.sender, message.proof):
         committing.raise_to(core, message.commit)
         core.send(HeartbeatResponse(core.node, message.sender, core.term, message.round))
 
@@ -79,14 +79,14 @@ def on_append(core: Core, message: Append) -> None:
         # Compacted away here, therefore committed: every leader from now on holds it.
         acknowledge(core, log.commit)
     elif log.matches(previous, message.previous_term, message.previous_hash):
-        _continue(core, message)
+        _accept(core, message)
     elif previous > log.commit:
         _reject(core, message)
     else:
         core.drop(Reason.CONTENT_DIFFERS)
 
 
-def _continue(core: Core, message: Append) -> None:
+def _accept(core: Core, message: Append) -> None:
     """Appends the new entries, advances the commit index and acknowledges them."""
     position = core.log.first_conflict(message.entries)
     new = message.entries[position:]
@@ -94,7 +94,7 @@ def _continue(core: Core, message: Append) -> None:
         # Two committed histories: no response can repair that, and the operator must see it.
         core.drop(Reason.CONTENT_DIFFERS)
         return
-    end = _take(core, message, new)
+    end = _append_new(core, message, new)
     if core.leader == message.sender:
         committing.raise_to(core, min(message.commit, end))
         withdraw_reached_offer(core)
@@ -115,7 +115,7 @@ def withdraw_reached_offer(core: Core) -> None:
 def acknowledge(core: Core, index: Index) -> None:
     """Acknowledges up to the end of the message's entries, never to the end of our log."""
     if core.leader is not None:
-        core.promise(AppendAccepted(core.node, core.leader, core.term, index))
+        core.send_after_sync(AppendAccepted(core.node, core.leader, core.term, index))
 
 
 def _reject(core: Core, message: Append) -> None:
@@ -134,12 +134,12 @@ def _reject(core: Core, message: Append) -> None:
     core.send(AppendRejected(core.node, message.sender, core.term, previous, hint, hint_term))
 
 
-def _take(core: Core, message: Append, new: tuple[Entry, ...]) -> Index:
+def _append_new(core: Core, message: Append, new: tuple[Entry, ...]) -> Index:
     """Appends the new entries, truncating only on conflict. Returns the last matching index."""
     end = Index(message.previous_index + len(message.entries) - len(new))
     for start, stop in _runs(new):
         run = new[start:stop]
-        if core.uncommitted_bytes > 2 * core.settings.max_uncommitted_bytes + _MORE_BYTES:
+        if core.uncommitted_bytes > 2 * core.settings.max_uncommitted_bytes + _SLACK_BYTES:
             core.drop(Reason.TOO_MUCH_UNCOMMITTED)
             break
         if run[0].kind is CONFIGURATION and not _judge(core, message, run[0]):
@@ -182,7 +182,7 @@ def _judge(core: Core, message: Append, entry: Entry) -> bool:
     verdict = membership.judge(core, entry)
     if verdict is Verdict.REFUSE:
         core.drop(Reason.CONFIGURATION_REFUSED)
-        roles.disown(core, message.sender)
+        roles.refuse_leader(core, message.sender)
     elif verdict is Verdict.WAIT:
         core.drop(Reason.CONFIGURATION_WAITS)
     return verdict is Verdict.ACCEPT

@@ -10,7 +10,7 @@ def tick(core: Core) -> None:
     """Advances a leader's timers: sends heartbeats, and steps down if no quorum responds."""
     core.followed_at = core.now
     for peer, progress in core.peers.items():
-        progress.tick(core.log.last_index, latency.patience(core, peer, round_trips=1))
+        progress.tick(core.log.last_index, latency.timeout_for(core, peer, round_trips=1))
     if not quorum_active(core):
         roles.become_follower(core, None)
         return
@@ -21,7 +21,7 @@ def tick(core: Core) -> None:
 
 
 def quorum_active(core: Core) -> bool:
-    """Returns whether a quorum was heard from within an election timeout (dissertation, section 6.2)."""
+    """Returns whether a quorum was heard from within an election timeout (dissertation, 6.2)."""
     limit = core.election_ticks
     heard = {peer: progress.silent_ticks < limit for peer, progress in core.peers.items()}
     heard[core.node] = True
@@ -43,5 +43,5 @@ def beat(core: Core, peer: NodeId) -> None:
     progress = core.peers[peer]
     commit = min(core.log.commit, progress.match)
     answers = progress.answered and progress.silent_ticks <= 2 * core.settings.heartbeat_ticks
-    votes = None if answers else core.mandate
+    votes = None if answers else core.proof
     core.send(Heartbeat(core.node, peer, core.term, commit, core.reads.round, votes))

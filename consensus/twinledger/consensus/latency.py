@@ -11,18 +11,18 @@ from twinledger.consensus import quorum
 from twinledger.consensus.core import Core
 from twinledger.consensus.types import NodeId
 
-_SLOWEST: Final = 8
+_MAX_FACTOR: Final = 8
 """The election timeout grows by at most this factor, so that a node that responds late cannot make
 the others wait indefinitely for a leader.
 """
 
 
-def longest(core: Core) -> int:
+def max_ticks(core: Core) -> int:
     """Returns the upper bound of any node's adapted minimum election timeout, in ticks."""
-    return _SLOWEST * core.settings.election_ticks
+    return _MAX_FACTOR * core.settings.election_ticks
 
 
-def pace(core: Core, round_trips: Mapping[NodeId, int]) -> None:
+def adapt(core: Core, round_trips: Mapping[NodeId, int]) -> None:
     """Sets the minimum election timeout from the round trip to a majority without the leader.
 
     Half a round trip is added for queueing. The last leader is left out even while there is none: a
@@ -36,10 +36,10 @@ def pace(core: Core, round_trips: Mapping[NodeId, int]) -> None:
     enough = without if len(without) >= needed else others
     nearest = sorted([round_trips[node] for node in enough])[:needed]
     least = core.settings.election_ticks
-    core.election_ticks = min(max(least, 3 * max(nearest, default=0) // 2), longest(core))
+    core.election_ticks = min(max(least, 3 * max(nearest, default=0) // 2), max_ticks(core))
 
 
-def patience(core: Core, node: NodeId, round_trips: int) -> int:
+def timeout_for(core: Core, node: NodeId, round_trips: int) -> int:
     """Returns the timeout in ticks for an exchange of this many round trips with a node."""
     ticks = core.election_ticks + round_trips * core.round_trips.get(node, 0)
-    return min(ticks, longest(core))
+    return min(ticks, max_ticks(core))

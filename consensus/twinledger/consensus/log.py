@@ -168,8 +168,8 @@ class Log:
 
     def append(self, entries: tuple[Entry, ...]) -> None:
         """Appends entries that follow the last one."""
-        for before, following in pairwise(entries):
-            invariant(following.index == before.index + 1, "appended entries leave a gap")
+        for previous, following in pairwise(entries):
+            invariant(following.index == previous.index + 1, "appended entries leave a gap")
         invariant(not entries or entries[0].index == self.last_index + 1, "append leaves a gap")
         self._tail.extend(entries)
         self.last_index = Index(self.last_index + len(entries))

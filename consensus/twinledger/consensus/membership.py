@@ -50,13 +50,13 @@ def read_from_log(core: Core) -> None:
             if entry.kind is CONFIGURATION:
                 adopt(core, entry)
         low = Index(page[-1].index + 1)
-    settle(core)
+    prune_replaced(core)
 
 
 def adopt(core: Core, entry: Entry) -> None:
     """Puts a configuration in force whose entry has just been appended."""
     core.configurations.append((entry.index, Configuration.decode(entry.payload)))
-    proof_checks.settle(core)
+    proof_checks.recheck(core)
     if core.role is LEADER:
         track_peers(core)
 
@@ -67,7 +67,7 @@ def forget_truncated(core: Core) -> None:
         core.configurations.pop()
 
 
-def settle(core: Core) -> None:
+def prune_replaced(core: Core) -> None:
     """Drops the configurations that a later, committed one has replaced."""
     replaced = sum(1 for index, _ in core.configurations[1:] if index <= core.log.commit)
     if not replaced:
@@ -78,7 +78,7 @@ def settle(core: Core) -> None:
         if not core.configuration.is_voter(core.node):
             _step_down(core)
     elif core.leader is not None and not core.configuration.is_voter(core.leader):
-        core.loyal_until = core.now  # the leader has just been removed
+        core.sticky_until = core.now  # the leader has just been removed
 
 
 # The leader's peers.
@@ -115,10 +115,10 @@ def _release_removed(core: Core) -> None:
     for peer, progress in list(core.peers.items()):
         if peer not in core.configuration.members and progress.removed_at is None:
             progress.removed_at = removal
-            part_if_told(core, peer)
+            release_if_informed(core, peer)
 
 
-def part_if_told(core: Core, peer: NodeId) -> None:
+def release_if_informed(core: Core, peer: NodeId) -> None:
     """Stops tracking a removed node that holds its removal, after sending it the commit index.
 
     A node that is silent for an election timeout is released too; it learns of its removal from the
@@ -142,7 +142,7 @@ def _step_down(core: Core) -> None:
     """
     voters = [peer for peer in core.peers if peer in core.configuration.voters]
     best = max(voters, key=lambda peer: core.peers[peer].match)
-    core.send(transfer.order(core, best))
+    core.send(transfer.timeout_now(core, best))
     heartbeats.broadcast(core)
     roles.become_follower(core, None)
 
@@ -150,7 +150,7 @@ def _step_down(core: Core) -> None:
 def tick(core: Core) -> None:
     """Releases removed peers that are silent, and leaves a joint configuration. Leader only."""
     for peer in [peer for peer, progress in core.peers.items() if progress.removed_at is not None]:
-        part_if_told(core, peer)
+        release_if_informed(core, peer)
     leave_joint(core)
 
 

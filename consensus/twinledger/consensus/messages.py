@@ -5,7 +5,7 @@ both once let a rejection advance the commit index (CCF, NSDI 2025).
 """
 
 from twinledger.consensus.configuration import Configuration
-from twinledger.consensus.quorum_proof import Mandate
+from twinledger.consensus.quorum_proof import QuorumProof
 from twinledger.consensus.types import Entry, Index, NodeId, Term
 from twinledger.consensus.value import value
 
@@ -20,9 +20,9 @@ class PreVoteRequest:
     """The term the sender would campaign in, one above its own."""
     last_index: Index
     last_term: Term
-    mandate: Mandate | None = None
+    proof: QuorumProof | None = None
     """The proof of the sender's current term."""
-    order: bytes = b""
+    transfer_signature: bytes = b""
     """The signature of a leader that hands over to the sender; otherwise empty."""
 
 
@@ -48,7 +48,7 @@ class VoteRequest:
     term: Term
     last_index: Index
     last_term: Term
-    mandate: Mandate | None = None
+    proof: QuorumProof | None = None
     """A quorum's pre-votes for this candidacy."""
 
 
@@ -115,7 +115,7 @@ class Heartbeat:
     commit: Index
     """At most the recipient's match index."""
     round: int
-    mandate: Mandate | None = None
+    proof: QuorumProof | None = None
     """A quorum's votes; omitted while the recipient responds."""
 
 
@@ -136,7 +136,7 @@ class StaleTerm:
     sender: NodeId
     recipient: NodeId
     term: Term
-    mandate: Mandate | None = None
+    proof: QuorumProof | None = None
     """The proof of that term."""
 
 
@@ -147,7 +147,7 @@ class TimeoutNow:
     sender: NodeId
     recipient: NodeId
     term: Term
-    order: bytes = b""
+    transfer_signature: bytes = b""
     """The leader's signature, which proves to others that it chose the recipient."""
 
 

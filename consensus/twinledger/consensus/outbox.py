@@ -26,11 +26,11 @@ class Ticket:
 class Outbox:
     """The queued messages and outstanding persists of one node."""
 
-    __slots__ = ("messages", "promises", "sequence", "tickets")
+    __slots__ = ("after_sync", "messages", "sequence", "tickets")
 
     def __init__(self) -> None:
         self.messages: list[Message] = []
-        self.promises: list[Message] = []
+        self.after_sync: list[Message] = []
         self.tickets: deque[Ticket] = deque()
         self.sequence = 0
 
@@ -42,13 +42,13 @@ class Outbox:
         self.messages.clear()
         return messages
 
-    def take_promises(self) -> tuple[Message, ...]:
+    def take_after_sync(self) -> tuple[Message, ...]:
         """Returns and clears the messages that may be sent once all earlier writes are durable."""
-        if not self.promises:
+        if not self.after_sync:
             return ()
-        promises = tuple(self.promises)
-        self.promises.clear()
-        return promises
+        after_sync = tuple(self.after_sync)
+        self.after_sync.clear()
+        return after_sync
 
     def issue(self, end: Index, own_vote: Term | None) -> int:
         """Records a new Persist and returns its sequence number."""

@@ -29,7 +29,7 @@ SNAPSHOT: Final = ProgressState.SNAPSHOT
 
 @dataclass(slots=True)
 class CatchUp:
-    """One catch-up round (dissertation, section 4.2.1): reach the leader's last index at its start."""
+    """One catch-up round (dissertation, section 4.2.1): reach the leader's then last index."""
 
     target: Index
     ticks: int = 0

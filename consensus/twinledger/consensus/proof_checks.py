@@ -4,7 +4,7 @@ from twinledger.consensus import quorum
 from twinledger.consensus.core import Core
 from twinledger.consensus.messages import PreVoteRequest
 from twinledger.consensus.quorum import WON
-from twinledger.consensus.quorum_proof import Mandate, Statement, statement
+from twinledger.consensus.quorum_proof import QuorumProof, Statement, statement
 from twinledger.consensus.types import LEADER, NodeId
 
 _BEHIND_AFTER = 50
@@ -15,71 +15,73 @@ soon finds one honest node to sign for it.
 """
 
 
-def holds(core: Core, sender: NodeId, mandate: Mandate) -> bool:
+def is_valid(core: Core, sender: NodeId, proof: QuorumProof) -> bool:
     """Returns whether a quorum signed this proof, as far as this node can know.
 
     Verification is expensive. After an invalid proof, further proofs of the same sender are
     rejected unchecked for one election timeout.
     """
-    if mandate == core.mandate:
+    if proof == core.proof:
         return True
-    if core.now < core.doubted.get(sender, 0):
+    if core.now < core.unchecked_until.get(sender, 0):
         return False
-    signers = _signers(core, mandate)
+    signers = _signers(core, proof)
     few = not _are_quorum(core, signers)
-    if few and not _are_enough(core, signers, elected=mandate.elected):
-        _doubt(core, sender)
+    if few and not _suffice_when_behind(core, signers, elected=proof.elected):
+        _suspend_checks(core, sender)
         return False
     core.few_signed = few
     return True
 
 
-def settle(core: Core) -> None:
+def recheck(core: Core) -> None:
     """Checks again, under a newer configuration, whether a quorum signed this node's proof."""
-    if core.few_signed and core.mandate is not None:
-        core.few_signed = not _are_quorum(core, _signers(core, core.mandate))
+    if core.few_signed and core.proof is not None:
+        core.few_signed = not _are_quorum(core, _signers(core, core.proof))
 
 
 def has_votes(core: Core) -> bool:
     """Returns whether this leader's votes still make a quorum for a node that has not seen them."""
-    signers = _signers(core, core.mandate) if core.mandate is not None else {}
+    signers = _signers(core, core.proof) if core.proof is not None else {}
     configuration = core.configuration
     return quorum.joint_vote(configuration.voters, configuration.outgoing, signers) is WON
 
 
-def signed_both(core: Core, sender: NodeId, ours: Mandate, theirs: Mandate) -> set[NodeId]:
+def double_voters(
+    core: Core, sender: NodeId, ours: QuorumProof, theirs: QuorumProof
+) -> set[NodeId]:
     """Returns the nodes that voted for two leaders in one term, which no honest node does."""
     same_term = ours.elected and theirs.elected and ours.term == theirs.term
-    doubted = core.now < core.doubted.get(sender, 0)
-    if not same_term or ours.candidate == theirs.candidate or doubted:
+    suspended = core.now < core.unchecked_until.get(sender, 0)
+    if not same_term or ours.candidate == theirs.candidate or suspended:
         return set()
     both = _signers(core, ours).keys() & _signers(core, theirs).keys()
     if not both:
-        _doubt(core, sender)
+        _suspend_checks(core, sender)
     return both
 
 
-def _signers(core: Core, mandate: Mandate) -> dict[NodeId, bool]:
-    signed, verify = mandate.statement, core.signatures.verify
-    return {node: True for node, each in mandate.signatures if verify(node, signed, each)}
+def _signers(core: Core, proof: QuorumProof) -> dict[NodeId, bool]:
+    signed, verify = proof.statement, core.signatures.verify
+    return {node: True for node, each in proof.signatures if verify(node, signed, each)}
 
 
 def is_successor(core: Core, request: PreVoteRequest) -> bool:
     """Returns whether the current leader has chosen the sender to lead the next term."""
     sender = request.sender
-    if not request.order or core.leader is None or request.term != core.term + 1:
+    if not request.transfer_signature or core.leader is None or request.term != core.term + 1:
         return False
-    if core.now < core.doubted.get(sender, 0):
+    if core.now < core.unchecked_until.get(sender, 0):
         return False
     signed = statement(Statement.SUCCESSOR, request.term, sender)
-    if core.signatures.verify(core.leader, signed, request.order):
+    if core.signatures.verify(core.leader, signed, request.transfer_signature):
         return True
-    _doubt(core, sender)
+    _suspend_checks(core, sender)
     return False
 
 
-def _doubt(core: Core, sender: NodeId) -> None:
-    core.doubted[sender] = core.now + core.election_ticks
+def _suspend_checks(core: Core, sender: NodeId) -> None:
+    core.unchecked_until[sender] = core.now + core.election_ticks
 
 
 def _are_quorum(core: Core, signers: dict[NodeId, bool]) -> bool:
@@ -90,8 +92,8 @@ def _are_quorum(core: Core, signers: dict[NodeId, bool]) -> bool:
     newest = core.configuration
     promoted = (*newest.voters, *newest.learners)
     return (
-        _are_as_many(core, signers)
-        or _begin_anew(core, signers)
+        _are_quorum_sized(core, signers)
+        or _are_initial_quorum(core, signers)
         or (not newest.joint and quorum.majority_vote(promoted, signers) is WON)
         or any(
             quorum.joint_vote(configuration.voters, configuration.outgoing, signers) is WON
@@ -100,14 +102,14 @@ def _are_quorum(core: Core, signers: dict[NodeId, bool]) -> bool:
     )
 
 
-def _begin_anew(core: Core, signers: dict[NodeId, bool]) -> bool:
+def _are_initial_quorum(core: Core, signers: dict[NodeId, bool]) -> bool:
     """Returns whether the signers are a quorum of `initial_voters`, while this node is no voter."""
-    voters = core.settings.begins_with
+    voters = core.settings.initial_voters
     begins = bool(voters) and not core.configuration.is_voter(core.node)
     return begins and quorum.majority_vote(voters, signers) is WON
 
 
-def _are_as_many(core: Core, signers: dict[NodeId, bool]) -> bool:
+def _are_quorum_sized(core: Core, signers: dict[NodeId, bool]) -> bool:
     """Returns whether the signers are as many as a quorum, counting voters not yet known here.
 
     The ledger names joining nodes before the log makes them voters. At least one signer must belong
@@ -120,7 +122,7 @@ def _are_as_many(core: Core, signers: dict[NodeId, bool]) -> bool:
     return not newest.joint and bool(known) and len(voting) >= quorum.majority(len(newest.voters))
 
 
-def _are_enough(core: Core, signers: dict[NodeId, bool], *, elected: bool) -> bool:
+def _suffice_when_behind(core: Core, signers: dict[NodeId, bool], *, elected: bool) -> bool:
     """Returns whether a node that may be behind trusts these signers though they are no quorum.
 
     The others may run under a configuration that has not reached this node, so that no quorum it

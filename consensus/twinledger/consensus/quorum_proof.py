@@ -29,7 +29,7 @@ _STATEMENT: Final = struct.Struct(">BQ")
 class Statement(IntEnum):
     """The kinds of signed statement. The numbers are part of the signed bytes: never reuse one."""
 
-    CONSENT = 1
+    PRE_VOTE = 1
     """The signer hears no leader, so the candidate may campaign in this term. Not binding."""
     VOTE = 2
     """The signer votes for the candidate in this term."""
@@ -59,7 +59,7 @@ class Signatures(Protocol):
 
 
 @value
-class Mandate:
+class QuorumProof:
     """A quorum's signatures for one candidate in one term."""
 
     term: Term
@@ -72,7 +72,7 @@ class Mandate:
     @property
     def statement(self) -> bytes:
         """The bytes that each signer signed."""
-        kind = Statement.VOTE if self.elected else Statement.CONSENT
+        kind = Statement.VOTE if self.elected else Statement.PRE_VOTE
         return statement(kind, self.term, self.candidate)
 
     def encode(self) -> bytes:
@@ -89,22 +89,22 @@ class Mandate:
             ValueError: the bytes are malformed.
         """
         if len(data) < _HEADER.size:
-            raise ValueError("a mandate is cut short")
+            raise ValueError("a proof is cut short")
         term, elected = _HEADER.unpack_from(data)
         if not 0 < term < MAX_NUMBER or elected > 1:
-            raise ValueError("a mandate of an impossible term")
+            raise ValueError("a proof of an impossible term")
         parts, offset = list[bytes](), _HEADER.size
         while offset < len(data):
             end = offset + 1 + data[offset]
             if end > len(data):
-                raise ValueError("a mandate is cut short")
+                raise ValueError("a proof is cut short")
             parts.append(data[offset + 1 : end])
             offset = end
         if len(parts) % 2 == 0 or not all(parts[:1] + parts[1::2]):
-            raise ValueError("a mandate without a candidate, or with a nameless signer")
+            raise ValueError("a proof without a candidate, or with a nameless signer")
         candidate, *signers = (NodeId(part.decode()) for part in parts[:1] + parts[1::2])
-        if any(before >= after for before, after in pairwise(signers)):
-            raise ValueError("the signers of a mandate are not strictly ascending")
+        if any(left >= right for left, right in pairwise(signers)):
+            raise ValueError("the signers of a proof are not strictly ascending")
         return cls(
             Term(term), candidate, bool(elected), tuple(zip(signers, parts[2::2], strict=True))
         )

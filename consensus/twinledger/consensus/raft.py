@@ -24,7 +24,7 @@ from twinledger.consensus.invariant import invariant
 from twinledger.consensus.log import Log, LogReader
 from twinledger.consensus.messages import Message, Snapshot
 from twinledger.consensus.progress import Progress
-from twinledger.consensus.quorum_proof import Mandate, Signatures
+from twinledger.consensus.quorum_proof import QuorumProof, Signatures
 from twinledger.consensus.ready import Persist, Ready
 from twinledger.consensus.settings import Settings
 from twinledger.consensus.types import (
@@ -82,7 +82,7 @@ class Raft:
             signatures=signatures,
             term=hard_state.term,
             vote=hard_state.vote,
-            mandate=Mandate.decode(hard_state.mandate) if hard_state.mandate else None,
+            proof=QuorumProof.decode(hard_state.proof) if hard_state.proof else None,
             configurations=[(applied, configuration)],
         )
         membership.read_from_log(self._core)
@@ -108,9 +108,9 @@ class Raft:
         if core.reads.forwarded:
             reads.tick(core)
 
-    def pace(self, round_trips: Mapping[NodeId, int]) -> None:
+    def set_round_trips(self, round_trips: Mapping[NodeId, int]) -> None:
         """Adapts the timeouts to the round-trip times of the other nodes, given in ticks."""
-        latency.pace(self._core, round_trips)
+        latency.adapt(self._core, round_trips)
 
     def step(self, message: Message) -> None:
         """Handles a message from a peer. Never raises because of its content: see `dropped`."""
@@ -207,14 +207,14 @@ class Raft:
         if progress is not None:
             replication.messages_lost(progress)
 
-    def hung_up(self, peer: NodeId) -> None:
+    def disconnected(self, peer: NodeId) -> None:
         """Called when this peer's connection to us broke and no other is open.
 
         If the peer was our leader, an election begins sooner than after a timeout. A false alarm
         does not harm a working leader.
         """
         if self._core.role is FOLLOWER and self._core.leader == peer:
-            election.leader_hung_up(self._core)
+            election.leader_disconnected(self._core)
 
     # Work for the driver.
 
@@ -228,7 +228,7 @@ class Raft:
             replication.send_appends(core)
         # Fast path: this runs after every event of every node, and usually there is no work.
         unstable = log.taken < log.last_index or log.truncated_from is not None
-        writes = core.unsaved or outbox.promises or unstable
+        writes = core.unsaved or outbox.after_sync or unstable
         applies = log.commit > log.applying and log.has_committed
         answered = answers.ready or answers.aborted
         if not (outbox.messages or writes or applies or answered or core.offer_is_new):
@@ -249,13 +249,13 @@ class Raft:
         sequence = core.outbox.issue(entries[-1].index if entries else START, own_vote)
         hard_state = core.hard_state if core.unsaved else None
         core.unsaved = False
-        promises = core.outbox.take_promises()
-        return Persist(sequence, hard_state, truncate_from, entries, core.log.commit, promises)
+        after_sync = core.outbox.take_after_sync()
+        return Persist(sequence, hard_state, truncate_from, entries, core.log.commit, after_sync)
 
     # Read-only state.
 
     @property
-    def standing(self) -> tuple[Term, Role, Index, Index]:
+    def status(self) -> tuple[Term, Role, Index, Index]:
         """Term, role, commit index and last index in one call, for callers that poll them."""
         core = self._core
         log = core.log
@@ -274,7 +274,7 @@ class Raft:
     @property
     def candidate(self) -> NodeId | None:
         """The node that began or won the current term; None if there is no proof of either."""
-        return self._core.mandate.candidate if self._core.mandate else None
+        return self._core.proof.candidate if self._core.proof else None
 
     @property
     def unproven(self) -> Mapping[NodeId, int]:

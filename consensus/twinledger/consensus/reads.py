@@ -16,7 +16,7 @@ from twinledger.consensus.types import LEADER, Index, ReadState
 def ask(core: Core, context: bytes) -> None:
     """Begins a local read."""
     if core.role is LEADER:
-        if not _take(core, PendingRead(context, core.node)):
+        if not _enqueue(core, PendingRead(context, core.node)):
             raise ReadsFull("too many reads wait to be confirmed")
         return
     if core.leader is None:
@@ -31,7 +31,7 @@ def on_request(core: Core, message: ReadRequest) -> None:
     """Queues a follower's read."""
     if core.role is not LEADER:
         core.drop(Reason.NOT_LEADER)
-    elif not _take(core, PendingRead(message.context, message.sender)):
+    elif not _enqueue(core, PendingRead(message.context, message.sender)):
         core.drop(Reason.READS_FULL)
 
 
@@ -52,7 +52,7 @@ def tick(core: Core) -> None:
     reads = core.reads
     if not reads.forwarded or core.leader is None:
         return
-    timeout = core.election_ticks + latency.patience(core, core.leader, round_trips=2)
+    timeout = core.election_ticks + latency.timeout_for(core, core.leader, round_trips=2)
     for context in list(reads.forwarded):
         reads.forwarded[context] += 1
         if reads.forwarded[context] >= timeout:
@@ -96,7 +96,7 @@ def _answer(core: Core, read: PendingRead, index: Index) -> None:
         core.send(ReadResponse(core.node, read.requester, core.term, read.context, index))
 
 
-def _take(core: Core, read: PendingRead) -> bool:
+def _enqueue(core: Core, read: PendingRead) -> bool:
     """Queues a read for the next round. Returns False if its node has too many pending."""
     reads = core.reads
     if reads.pending[read.requester] >= core.settings.max_pending_reads:

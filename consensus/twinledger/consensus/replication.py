@@ -26,7 +26,9 @@ def wants_append(core: Core, progress: Progress) -> bool:
         return True
     if progress.inflight.full:
         return False
-    return progress.next <= _end(core, progress) or progress.commit_sent < _tellable(core, progress)
+    return progress.next <= _end(core, progress) or progress.commit_sent < _usable_commit(
+        core, progress
+    )
 
 
 def send_appends(core: Core) -> None:
@@ -47,7 +49,7 @@ def _end(core: Core, progress: Progress) -> Index:
     return last if progress.removed_at is None else min(progress.removed_at, last)
 
 
-def _tellable(core: Core, progress: Progress) -> Index:
+def _usable_commit(core: Core, progress: Progress) -> Index:
     """Returns our commit index, capped at the last entry that the follower was sent."""
     return min(core.log.commit, Index(progress.next - 1))
 
@@ -126,11 +128,11 @@ def on_accepted(core: Core, progress: Progress, message: AppendAccepted) -> None
     if progress.state is SNAPSHOT and core.log.first_index <= progress.match + 1:
         progress.become_replicate()
     if news:
-        timeout = latency.patience(core, message.sender, round_trips=1)
+        timeout = latency.timeout_for(core, message.sender, round_trips=1)
         progress.judge_catch_up(core.log.last_index, timeout)
         committing.advance(core)
         if message.sender in core.peers:
-            membership.part_if_told(core, message.sender)
+            membership.release_if_informed(core, message.sender)
         transfer.hand_over_if_caught_up(core)
 
 

@@ -12,7 +12,7 @@ from typing import Final
 from twinledger.consensus import latency
 from twinledger.consensus.core import Candidacy, Core, Reads
 from twinledger.consensus.invariant import invariant
-from twinledger.consensus.quorum_proof import Mandate
+from twinledger.consensus.quorum_proof import QuorumProof
 from twinledger.consensus.types import (
     CANDIDATE,
     FOLLOWER,
@@ -21,17 +21,17 @@ from twinledger.consensus.types import (
     NodeId,
 )
 
-_COUNTED: Final = 8
+_MAX_IN_A_ROW: Final = 8
 """A candidate's consecutive terms are counted up to this, only to keep the numbers small."""
 
 
-def enter_term(core: Core, mandate: Mandate) -> None:
+def enter_term(core: Core, proof: QuorumProof) -> None:
     """Enters a higher term that a quorum agreed to, without a vote or a leader yet."""
-    invariant(mandate.term > core.term, "a term must never go back")
-    core.term, core.vote, core.mandate = mandate.term, None, mandate
+    invariant(proof.term > core.term, "a term must never go back")
+    core.term, core.vote, core.proof = proof.term, None, proof
     core.unsaved = True
-    core.refused = None
-    _give_chance(core, mandate.candidate)
+    core.refused_leader = None
+    _start_backoff(core, proof.candidate)
     become_follower(core, None)
 
 
@@ -39,7 +39,7 @@ def become_follower(core: Core, leader: NodeId | None) -> None:
     """Becomes a follower in this term; the leader may be unknown."""
     core.role = FOLLOWER
     core.leader, core.last_leader = leader, leader or core.last_leader
-    _begin(core)
+    _reset(core)
 
 
 def become_pre_candidate(core: Core) -> None:
@@ -47,11 +47,11 @@ def become_pre_candidate(core: Core) -> None:
     invariant(core.role is not LEADER, "a leader has no reason to ask for votes")
     core.role = PRE_CANDIDATE
     core.leader = None
-    _begin(core)
-    hurry(core)
+    _reset(core)
+    shorten_timeout(core)
 
 
-def hurry(core: Core) -> None:
+def shorten_timeout(core: Core) -> None:
     """Shortens the drawn timeout so that the node campaigns within one election timeout.
 
     For a node that knows that there is no leader. Retrying is harmless: pre-votes raise no term.
@@ -59,26 +59,26 @@ def hurry(core: Core) -> None:
     core.election_timeout += 1 - core.election_ticks
 
 
-def become_candidate(core: Core, consents: Mandate) -> None:
+def become_candidate(core: Core, pre_votes: QuorumProof) -> None:
     """Enters the next term and votes for itself. The vote counts only once it is durable."""
     invariant(core.role is not LEADER, "a leader has no reason to ask for votes")
-    invariant(consents.term == core.term + 1, "terms are entered one by one")
-    core.term, core.vote, core.mandate = consents.term, core.node, consents
+    invariant(pre_votes.term == core.term + 1, "terms are entered one by one")
+    core.term, core.vote, core.proof = pre_votes.term, core.node, pre_votes
     core.few_signed = False
     core.unsaved = True
     core.role = CANDIDATE
-    core.leader = core.refused = None
-    _give_chance(core, core.node)
-    _begin(core)
+    core.leader = core.refused_leader = None
+    _start_backoff(core, core.node)
+    _reset(core)
 
 
-def become_leader(core: Core, votes: Mandate) -> None:
+def become_leader(core: Core, votes: QuorumProof) -> None:
     """Becomes leader of the current term."""
     invariant(core.role is CANDIDATE, "only a candidate becomes leader")
     core.role = LEADER
-    core.leader, core.mandate = core.node, votes
-    core.tried.clear()
-    _begin(core)
+    core.leader, core.proof = core.node, votes
+    core.candidacies.clear()
+    _reset(core)
 
 
 def grant_vote(core: Core, candidate: NodeId) -> None:
@@ -88,10 +88,10 @@ def grant_vote(core: Core, candidate: NodeId) -> None:
         core.vote = candidate
         core.unsaved = True
         core.election_elapsed = 0
-        _give_chance(core, candidate)
+        _start_backoff(core, candidate)
 
 
-def _give_chance(core: Core, candidate: NodeId) -> None:
+def _start_backoff(core: Core, candidate: NodeId) -> None:
     """Withholds pre-votes from all nodes for a while, and from this candidate for longer.
 
     Otherwise a node that campaigns again and again, whether it wants to win or not, could keep
@@ -99,19 +99,19 @@ def _give_chance(core: Core, candidate: NodeId) -> None:
     outlasts the slowest node's timeout: by responding late, it can slow down a node whose pre-vote
     the others need.
     """
-    core.loyal_until = core.now + core.election_ticks // 2
-    last = core.tried.get(candidate)
-    in_a_row = 1 if last is None else min(last.in_a_row + (last.term < core.term), _COUNTED)
+    core.sticky_until = core.now + core.election_ticks // 2
+    last = core.candidacies.get(candidate)
+    in_a_row = 1 if last is None else min(last.in_a_row + (last.term < core.term), _MAX_IN_A_ROW)
     wait_ticks = min(core.election_ticks << in_a_row, _longest_wait(core))
-    core.tried = {
-        node: each for node, each in core.tried.items() if core.configuration.is_voter(node)
+    core.candidacies = {
+        node: each for node, each in core.candidacies.items() if core.configuration.is_voter(node)
     }
-    core.tried[candidate] = Candidacy(core.term, in_a_row, core.now, wait_ticks)
+    core.candidacies[candidate] = Candidacy(core.term, in_a_row, core.now, wait_ticks)
 
 
 def _longest_wait(core: Core) -> int:
     """Returns the ticks within which even the slowest node campaigns."""
-    return 2 * latency.longest(core)
+    return 2 * latency.max_ticks(core)
 
 
 def forget_candidates(core: Core, leader: NodeId) -> None:
@@ -119,27 +119,27 @@ def forget_candidates(core: Core, leader: NodeId) -> None:
 
     Otherwise that node could win term after term, as it always knows first that its term is over.
     """
-    own = core.tried.get(leader)
-    core.tried.clear()
-    if own is not None and core.now < own.at + _longest_wait(core):
-        core.tried[leader] = replace(own, wait_ticks=0) if own.in_a_row == 1 else own
+    own = core.candidacies.get(leader)
+    core.candidacies.clear()
+    if own is not None and core.now < own.began_at + _longest_wait(core):
+        core.candidacies[leader] = replace(own, wait_ticks=0) if own.in_a_row == 1 else own
 
 
-def disown(core: Core, sender: NodeId) -> None:
+def refuse_leader(core: Core, sender: NodeId) -> None:
     """Stops accepting the sender as leader of this term (docs/consensus.md, "Membership").
 
     The election timer keeps running: the sender no longer resets it.
     """
-    core.leader, core.refused = None, sender
-    core.loyal_until = core.now
+    core.leader, core.refused_leader = None, sender
+    core.sticky_until = core.now
     abort_reads(core)
 
 
-def _begin(core: Core) -> None:
+def _reset(core: Core) -> None:
     """Resets all state that belonged to the previous role."""
     core.election_elapsed = core.heartbeat_elapsed = 0
     core.election_timeout = core.settings.next_election_timeout(core.election_ticks)
-    core.ordered = False
+    core.transfer_requested = False
     core.votes.clear()
     core.peers.clear()
     core.uncommitted.clear()

@@ -30,10 +30,10 @@ class Settings:
     """Durable entries kept in memory, for followers and for applying."""
     max_pending_reads: int = 1024
     """Per requesting node."""
-    begins_with: tuple[NodeId, ...] = ()
+    initial_voters: tuple[NodeId, ...] = ()
     """The voters of the cluster that this node joins, if its operator knows them before its log."""
     follow_few: bool = False
-    """Whether this node, after long without a leader, helps elect a candidate with only a few signers,
+    """Whether this node, after long without a leader, helps elect a candidate with few signers,
     counting itself. Only an operator can know that the others are gone for good and these are
     honest.
     """

@@ -29,7 +29,7 @@ def installed(core: Core, snapshot: Snapshot) -> None:
     """Restarts the log above the installed snapshot."""
     offered = core.offered
     invariant(offered is not None and offered.snapshot == snapshot, "nobody asked for this")
-    written = not (core.outbox.tickets or core.outbox.promises or core.log.has_unstable)
+    written = not (core.outbox.tickets or core.outbox.after_sync or core.log.has_unstable)
     invariant(written, "a snapshot was installed while writes were outstanding")
     idle = core.log.applying == core.log.applied
     invariant(idle, "a snapshot was installed while a page was being applied")

@@ -34,7 +34,7 @@ from twinledger.consensus.messages import (
     VoteResponse,
 )
 from twinledger.consensus.progress import Progress
-from twinledger.consensus.quorum_proof import Mandate
+from twinledger.consensus.quorum_proof import QuorumProof
 from twinledger.consensus.types import LEADER, Term
 
 
@@ -44,7 +44,7 @@ def step(core: Core, message: Message) -> None:
     if reason is None and message.sender in core.configurations[0][1].removed:
         reason = _removed_fault(core, message)
     if reason is None and (message.term != core.term or isinstance(message, PreVoteRequest)):
-        reason = _settle_terms(core, message)
+        reason = _reconcile_terms(core, message)
     if reason is None:
         HANDLERS[type(message)](core, message)
     elif reason is Reason.UNPROVEN_TERM:
@@ -64,8 +64,8 @@ def _removed_fault(core: Core, message: Message) -> Reason | None:
     return None if message.sender in core.peers else Reason.REMOVED_SENDER
 
 
-def _settle_terms(core: Core, message: Message) -> Reason | None:
-    """Adopts a higher term or answers a lower one. Returns the reason to drop the message, if any."""
+def _reconcile_terms(core: Core, message: Message) -> Reason | None:
+    """Adopts a higher term or answers a lower one. Returns any reason to drop the message."""
     term = message.term
     if isinstance(message, PreVoteRequest):
         term = Term(term - 1)  # the request names the term after the sender's own
@@ -73,7 +73,7 @@ def _settle_terms(core: Core, message: Message) -> Reason | None:
         _answer_past_term(core, message)
         return Reason.PAST_TERM
     if isinstance(message, PreVoteRequest):
-        if election.loyal(core) and not proof_checks.is_successor(core, message):
+        if election.is_sticky(core) and not proof_checks.is_successor(core, message):
             return Reason.LEADER_ALIVE
     elif isinstance(message, PreVoteResponse) and message.granted:
         return None  # it names the term that we would campaign in
@@ -87,11 +87,11 @@ def _settle_terms(core: Core, message: Message) -> Reason | None:
 
 def _enter(core: Core, term: Term, message: Message) -> Reason | None:
     """Enters a higher term if the message proves that a quorum agreed to it."""
-    mandate: Mandate | None = getattr(message, "mandate", None)
-    same_term = mandate is not None and mandate.term == term
-    if mandate is None or not same_term or not proof_checks.holds(core, message.sender, mandate):
+    proof: QuorumProof | None = getattr(message, "proof", None)
+    same_term = proof is not None and proof.term == term
+    if proof is None or not same_term or not proof_checks.is_valid(core, message.sender, proof):
         return Reason.UNPROVEN_TERM
-    roles.enter_term(core, mandate)
+    roles.enter_term(core, proof)
     return None
 
 
@@ -102,9 +102,9 @@ def _answer_past_term(core: Core, message: Message) -> None:
     win, rejoins in a term that everybody shares.
     """
     if isinstance(message, PreVoteRequest | Append | Heartbeat | SnapshotOffer):
-        core.send(StaleTerm(core.node, message.sender, core.term, core.mandate))
+        core.send(StaleTerm(core.node, message.sender, core.term, core.proof))
     if isinstance(message, PreVoteRequest):
-        election.consent_to_own_term(core, message)
+        election.pre_vote_for_own_term(core, message)
 
 
 def _from_follower(
@@ -130,7 +130,7 @@ def _on_heartbeat_response(core: Core, progress: Progress, message: HeartbeatRes
     reads.confirm(core)
 
 
-def _has_said_all(_core: Core, _message: StaleTerm) -> None:
+def _on_stale_term(_core: Core, _message: StaleTerm) -> None:
     """Does nothing: the message carries only its term, which is already handled."""
 
 
@@ -153,6 +153,6 @@ HANDLERS: Final[Mapping[type[Message], Callable[[Core, Any], None]]] = {
     # Reads and terms.
     ReadRequest: reads.on_request,
     ReadResponse: reads.on_response,
-    StaleTerm: _has_said_all,
+    StaleTerm: _on_stale_term,
 }
 """The handler of each message class, called after the term has been checked."""

@@ -1,4 +1,4 @@
-"""Leadership transfer (dissertation, 3.10): stop proposals, catch the target up, send TimeoutNow."""
+"""Leadership transfer (dissertation, 3.10): stop proposals, catch up, send TimeoutNow."""
 
 from twinledger.consensus import latency
 from twinledger.consensus.core import Core
@@ -23,10 +23,10 @@ def hand_over_if_caught_up(core: Core) -> None:
     """Sends TimeoutNow to the target once it holds our whole log."""
     target = core.transferee
     if target is not None and core.peers[target].match == core.log.last_index:
-        core.send(order(core, target))
+        core.send(timeout_now(core, target))
 
 
-def order(core: Core, successor: NodeId) -> TimeoutNow:
+def timeout_now(core: Core, successor: NodeId) -> TimeoutNow:
     """Returns the signed TimeoutNow that makes a voter campaign and the others grant pre-votes."""
     signed = statement(Statement.SUCCESSOR, Term(core.term + 1), successor)
     return TimeoutNow(core.node, successor, core.term, core.signatures.sign(signed))
@@ -41,5 +41,5 @@ def tick(core: Core) -> None:
     """
     if core.transferee is not None:
         core.transfer_elapsed += 1
-        if core.transfer_elapsed >= latency.patience(core, core.transferee, round_trips=3):
+        if core.transfer_elapsed >= latency.timeout_for(core, core.transferee, round_trips=3):
             core.transferee = None

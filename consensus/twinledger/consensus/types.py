@@ -82,7 +82,7 @@ class HardState:
 
     term: Term
     vote: NodeId | None
-    mandate: bytes = b""
+    proof: bytes = b""
     """The encoded quorum proof of the term; empty for a term in which nobody was elected."""
 
 

@@ -59,11 +59,11 @@ def _rejection_fault(message: AppendRejected) -> Reason | None:
 def _request_fault(message: PreVoteRequest | VoteRequest) -> Reason | None:
     if not (0 <= message.last_index < MAX_NUMBER and 0 <= message.last_term < MAX_NUMBER):
         return Reason.IMPOSSIBLE_INDEX
-    possible = _is_place(message.last_index, message.last_term, message.term)
+    possible = _is_possible_position(message.last_index, message.last_term, message.term)
     return None if possible else Reason.IMPOSSIBLE_TERM
 
 
-def _is_place(index: int, term: int, message_term: int) -> bool:
+def _is_possible_position(index: int, term: int, message_term: int) -> bool:
     """Returns whether a log can have this term at this index, in the message's term."""
     return term <= message_term and (index == 0) == (term == 0)
 
@@ -75,7 +75,7 @@ def _append_fault(message: Append) -> Reason | None:
         and 0 <= message.commit < MAX_NUMBER
     ):
         return Reason.IMPOSSIBLE_INDEX
-    if not _is_place(message.previous_index, message.previous_term, message.term):
+    if not _is_possible_position(message.previous_index, message.previous_term, message.term):
         return Reason.IMPOSSIBLE_TERM
     if len(message.previous_hash) != HASH_BYTES:
         return Reason.BROKEN_ENTRIES
@@ -111,7 +111,7 @@ def _offer_fault(message: SnapshotOffer) -> Reason | None:
     if (
         not 0 < snapshot.index < MAX_NUMBER
         or snapshot.term < 1
-        or not _is_place(snapshot.index, snapshot.term, message.term)
+        or not _is_possible_position(snapshot.index, snapshot.term, message.term)
     ):
         return Reason.IMPOSSIBLE_INDEX
     if len(snapshot.hash) != HASH_BYTES:

@@ -22,11 +22,11 @@ from twinledger.consensus import (
     Heartbeat,
     HeartbeatResponse,
     Index,
-    Mandate,
     Message,
     NodeId,
     PreVoteRequest,
     PreVoteResponse,
+    QuorumProof,
     ReadRequest,
     ReadResponse,
     Snapshot,
@@ -81,9 +81,9 @@ class Liar:
         """The newest that an honest node is known to be in, or it campaigned in itself."""
         self._campaigned = Term(0)
         self._reigns_until = 0
-        self._reigns_by: Mandate | None = None
+        self._reigns_by: QuorumProof | None = None
         self._order = b""
-        self._mandates: deque[Mandate] = deque(maxlen=20)
+        self._proofs: deque[QuorumProof] = deque(maxlen=20)
         self._signed: dict[tuple[Statement, Term], dict[NodeId, bytes]] = {}
         """What was signed for it."""
         self._end = (Index(0), Term(0), GENESIS_HASH)
@@ -110,21 +110,21 @@ class Liar:
 
     def hear(self, message: Message) -> None:
         """Learn from a message, and answer what an honest node would think about."""
-        mandate: Mandate | None = getattr(message, "mandate", None)
-        if mandate is not None:
-            self._mandates.append(mandate)
-            self._term = max(self._term, mandate.term)
+        proof: QuorumProof | None = getattr(message, "proof", None)
+        if proof is not None:
+            self._proofs.append(proof)
+            self._term = max(self._term, proof.term)
         answer = self._HEARS.get(type(message))
         if answer is not None:
             answer(self, message)
 
     def _on_pre_vote_request(self, request: PreVoteRequest) -> None:
-        signature = self._sign(Statement.CONSENT, request.term, request.sender)
+        signature = self._sign(Statement.PRE_VOTE, request.term, request.sender)
         self._send(PreVoteResponse(self.node, request.sender, request.term, True, signature))
 
     def _on_pre_vote_response(self, response: PreVoteResponse) -> None:
         if response.granted:
-            self._keep(Statement.CONSENT, response)
+            self._keep(Statement.PRE_VOTE, response)
 
     def _on_vote_request(self, request: VoteRequest) -> None:
         if self._votes:
@@ -159,7 +159,7 @@ class Liar:
             self._send(answer)
 
     def _on_timeout_now(self, message: TimeoutNow) -> None:
-        self._order = message.order
+        self._order = message.transfer_signature
         self._campaign()
 
     _HEARS: Final[dict[type[Message], Callable[["Liar", Any], None]]] = {
@@ -204,7 +204,7 @@ class Liar:
             self._term == self._campaigned
         ):
             self._begin_to_lead(votes)
-        elif consents := self._won(Statement.CONSENT, Term(self._term + 1)):
+        elif consents := self._won(Statement.PRE_VOTE, Term(self._term + 1)):
             self._term = self._campaigned = consents.term
             for node in self._others:
                 place = self._place(consents.term)
@@ -213,20 +213,22 @@ class Liar:
             for node in self._others:
                 self._send(self._question(node, Term(self._term + 1)))
 
-    def _won(self, kind: Statement, term: Term) -> Mandate | None:
-        """Return its mandate, if a quorum signed one."""
+    def _won(self, kind: Statement, term: Term) -> QuorumProof | None:
+        """Return its proof, if a quorum signed one."""
         signed = self._signed.get((kind, term), {})
         if 2 * (len(signed) + 1) <= len(self._others) + 1:
             return None
-        return self._mandate(kind, term, signed)
+        return self._proof(kind, term, signed)
 
-    def _mandate(self, kind: Statement, term: Term, signed: dict[NodeId, bytes]) -> Mandate:
+    def _proof(self, kind: Statement, term: Term, signed: dict[NodeId, bytes]) -> QuorumProof:
         signatures = {**signed, self.node: self._sign(kind, term, self.node)}
-        return Mandate(term, self.node, kind is Statement.VOTE, tuple(sorted(signatures.items())))
+        return QuorumProof(
+            term, self.node, kind is Statement.VOTE, tuple(sorted(signatures.items()))
+        )
 
-    def _begin_to_lead(self, votes: Mandate) -> None:
+    def _begin_to_lead(self, votes: QuorumProof) -> None:
         """Let everybody know, or nobody."""
-        self._mandates.append(votes)
+        self._proofs.append(votes)
         self._scene.faults["liar-elected"] += 1
         self._signed.clear()
         if happens(self._random, 0.5):
@@ -235,7 +237,7 @@ class Liar:
             self._reigns_by = votes
             self._reign(votes)
 
-    def _reign(self, votes: Mandate) -> None:
+    def _reign(self, votes: QuorumProof) -> None:
         for node in self._others:
             self._send(Heartbeat(self.node, node, votes.term, Index(0), 0, votes))
             if happens(self._random, 0.1):
@@ -244,34 +246,34 @@ class Liar:
     # Its lies, one for each class of message.
 
     def _question(self, node: NodeId, term: Term) -> PreVoteRequest:
-        mandate = next((each for each in self._mandates if each.term == term - 1), None)
+        proof = next((each for each in self._proofs if each.term == term - 1), None)
         return PreVoteRequest(
-            self.node, node, term, *self._place(term), mandate, self._random_order()
+            self.node, node, term, *self._place(term), proof, self._random_order()
         )
 
     def _pre_vote_request(self, node: NodeId) -> Message:
-        term, mandate = self._any_term(), self._any_mandate()
+        term, proof = self._any_term(), self._any_proof()
         return PreVoteRequest(
-            self.node, node, term, *self._any_place(term), mandate, self._random_order()
+            self.node, node, term, *self._any_place(term), proof, self._random_order()
         )
 
     def _pre_vote_response(self, node: NodeId) -> Message:
         term, granted = self._near_term(), happens(self._random, 0.5)
-        signature = self._sign(Statement.CONSENT, term, node)
+        signature = self._sign(Statement.PRE_VOTE, term, node)
         return PreVoteResponse(self.node, node, term, granted, self._maybe_broken(signature))
 
     def _vote_request(self, node: NodeId) -> Message:
-        term, mandate = self._any_term(), self._any_mandate()
-        if mandate is not None and happens(self._random, 0.5):
-            term = mandate.term
-        return VoteRequest(self.node, node, term, *self._any_place(term), mandate)
+        term, proof = self._any_term(), self._any_proof()
+        if proof is not None and happens(self._random, 0.5):
+            term = proof.term
+        return VoteRequest(self.node, node, term, *self._any_place(term), proof)
 
     def _heartbeat(self, node: NodeId) -> Message:
-        mandate = self._any_mandate()
-        if mandate is not None and happens(self._random, 0.5):
-            return Heartbeat(self.node, node, mandate.term, Index(0), 0, mandate)
+        proof = self._any_proof()
+        if proof is not None and happens(self._random, 0.5):
+            return Heartbeat(self.node, node, proof.term, Index(0), 0, proof)
         term = self._hopeless_term()
-        return Heartbeat(self.node, node, term, self._any_index(), self._any_number(), mandate)
+        return Heartbeat(self.node, node, term, self._any_index(), self._any_number(), proof)
 
     def _append(self, node: NodeId) -> Message:
         index, term, content = self._end
@@ -302,7 +304,7 @@ class Liar:
         return Snapshot(index, term, self._random_hash(), configuration, bytes(8))
 
     def _stale_term(self, node: NodeId) -> Message:
-        return StaleTerm(self.node, node, self._any_term(), self._any_mandate())
+        return StaleTerm(self.node, node, self._any_term(), self._any_proof())
 
     def _timeout_now(self, node: NodeId) -> Message:
         term = self._near_term()
@@ -370,29 +372,29 @@ class Liar:
             return self._place(term)
         return self._any_index(), self._any_term()
 
-    def _any_mandate(self) -> Mandate | None:
+    def _any_proof(self) -> QuorumProof | None:
         """Return one that it has seen, or made of what it has seen, or none."""
         forge = self._random.choice((self._seen, self._seen, self._own, self._recombined))
-        return forge() if self._mandates else None
+        return forge() if self._proofs else None
 
-    def _seen(self) -> Mandate | None:
-        return self._random.choice((None, *self._mandates))
+    def _seen(self) -> QuorumProof | None:
+        return self._random.choice((None, *self._proofs))
 
-    def _own(self) -> Mandate:
+    def _own(self) -> QuorumProof:
         """Return one in its own name, by as many as signed it."""
         if not self._signed:
-            return self._mandate(Statement.VOTE, Term(self._term + 1), {})
+            return self._proof(Statement.VOTE, Term(self._term + 1), {})
         kind, term = self._random.choice(list(self._signed))
-        return self._mandate(kind, term, self._signed[kind, term])
+        return self._proof(kind, term, self._signed[kind, term])
 
-    def _recombined(self) -> Mandate:
+    def _recombined(self) -> QuorumProof:
         """Return one that lacks some signatures, has its own, and may claim something else."""
-        seen = self._random.choice(self._mandates)
+        seen = self._random.choice(self._proofs)
         signed = {node: each for node, each in seen.signatures if happens(self._random, 0.7)}
-        kind = Statement.VOTE if seen.elected else Statement.CONSENT
+        kind = Statement.VOTE if seen.elected else Statement.PRE_VOTE
         signed[self.node] = self._sign(kind, seen.term, seen.candidate)
         elected = seen.elected != happens(self._random, 0.3)
-        return Mandate(seen.term, seen.candidate, elected, tuple(sorted(signed.items())))
+        return QuorumProof(seen.term, seen.candidate, elected, tuple(sorted(signed.items())))
 
     def _random_order(self) -> bytes:
         return self._order if happens(self._random, 0.5) else self._random.randbytes(8)

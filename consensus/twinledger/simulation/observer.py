@@ -67,7 +67,7 @@ class Observer:
 
     def check(self, process: Process, raft: Raft) -> None:
         """Check a running node after its core did anything."""
-        seen, standing = process.seen, raft.standing
+        seen, standing = process.seen, raft.status
         if standing == seen.standing:
             return
         seen.standing = standing

@@ -152,7 +152,7 @@ class Process:
     def tick(self, raft: Raft) -> None:
         """Let one unit of time pass, at the pace that suits the distance of the others."""
         if far := self._knobs.round_trip_ticks:
-            raft.pace(dict.fromkeys(raft.configuration.voters, far))
+            raft.set_round_trips(dict.fromkeys(raft.configuration.voters, far))
         raft.tick()
 
     def crash(self, *, sync_failed: bool = False) -> None:

@@ -112,7 +112,7 @@ class Replica:
         if raft is None or process.paused:
             return
         self._trace.note(self._agenda.now, process.id, "hung-up", {"peer": peer})
-        raft.hung_up(peer)
+        raft.disconnected(peer)
         self.settle(process, raft)
 
     def request(self, process: Process, operation: Operation, attempt: int) -> None:

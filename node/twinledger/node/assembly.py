@@ -280,7 +280,7 @@ def _core(foundation: Foundation) -> Raft:
         next_election_timeout=lambda shortest: draw.randrange(shortest, 2 * shortest),
         election_ticks=ticks.election_ticks,
         heartbeat_ticks=ticks.heartbeat_ticks,
-        begins_with=tuple(node.node_id for _, node in opened_nodes(arriving))
+        initial_voters=tuple(node.node_id for _, node in opened_nodes(arriving))
         if arriving
         else foundation.records.others_later,
         follow_few=ticks.follow_few,

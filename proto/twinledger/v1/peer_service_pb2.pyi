@@ -793,27 +793,27 @@ class VoteQuestion(google.protobuf.message.Message):
 
     LAST_INDEX_FIELD_NUMBER: builtins.int
     LAST_TERM_FIELD_NUMBER: builtins.int
-    MANDATE_FIELD_NUMBER: builtins.int
-    ORDER_FIELD_NUMBER: builtins.int
+    PROOF_FIELD_NUMBER: builtins.int
+    TRANSFER_SIGNATURE_FIELD_NUMBER: builtins.int
     last_index: builtins.int
     """Its last index."""
     last_term: builtins.int
     """The term of that entry."""
-    mandate: builtins.bytes
+    proof: builtins.bytes
     """What a quorum signed: in a vote request that it lets the sender campaign in this term, in a
-    pre-vote about the sender's own term. docs/consensus.md, "Mandates".
+    pre-vote about the sender's own term. docs/consensus.md, "Quorum proofs".
     """
-    order: builtins.bytes
+    transfer_signature: builtins.bytes
     """In a pre-vote: the signature of a leader that wants the sender to lead next; else empty."""
     def __init__(
         self,
         *,
         last_index: builtins.int = ...,
         last_term: builtins.int = ...,
-        mandate: builtins.bytes = ...,
-        order: builtins.bytes = ...,
+        proof: builtins.bytes = ...,
+        transfer_signature: builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["last_index", b"last_index", "last_term", b"last_term", "mandate", b"mandate", "order", b"order"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["last_index", b"last_index", "last_term", b"last_term", "proof", b"proof", "transfer_signature", b"transfer_signature"]) -> None: ...
 
 global___VoteQuestion = VoteQuestion
 
@@ -953,21 +953,21 @@ class HeartbeatRound(google.protobuf.message.Message):
 
     COMMIT_FIELD_NUMBER: builtins.int
     ROUND_FIELD_NUMBER: builtins.int
-    MANDATE_FIELD_NUMBER: builtins.int
+    PROOF_FIELD_NUMBER: builtins.int
     commit: builtins.int
     """What the recipient may take as committed."""
     round: builtins.int
     """The round's number."""
-    mandate: builtins.bytes
+    proof: builtins.bytes
     """The votes that the sender leads by; empty when the recipient has answered it lately."""
     def __init__(
         self,
         *,
         commit: builtins.int = ...,
         round: builtins.int = ...,
-        mandate: builtins.bytes = ...,
+        proof: builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["commit", b"commit", "mandate", b"mandate", "round", b"round"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["commit", b"commit", "proof", b"proof", "round", b"round"]) -> None: ...
 
 global___HeartbeatRound = HeartbeatRound
 
@@ -995,15 +995,15 @@ class StaleTermNotice(google.protobuf.message.Message):
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
-    MANDATE_FIELD_NUMBER: builtins.int
-    mandate: builtins.bytes
+    PROOF_FIELD_NUMBER: builtins.int
+    proof: builtins.bytes
     """What a quorum signed about it."""
     def __init__(
         self,
         *,
-        mandate: builtins.bytes = ...,
+        proof: builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["mandate", b"mandate"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["proof", b"proof"]) -> None: ...
 
 global___StaleTermNotice = StaleTermNotice
 
@@ -1013,15 +1013,15 @@ class TimeoutNowOrder(google.protobuf.message.Message):
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
-    ORDER_FIELD_NUMBER: builtins.int
-    order: builtins.bytes
+    TRANSFER_SIGNATURE_FIELD_NUMBER: builtins.int
+    transfer_signature: builtins.bytes
     """The leader's signature, by which others know of it."""
     def __init__(
         self,
         *,
-        order: builtins.bytes = ...,
+        transfer_signature: builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["order", b"order"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["transfer_signature", b"transfer_signature"]) -> None: ...
 
 global___TimeoutNowOrder = TimeoutNowOrder
 

@@ -19,8 +19,8 @@ from twinledger.consensus import (
     EntryKind,
     Heartbeat,
     Index,
-    Mandate,
     Message,
+    QuorumProof,
     Term,
     make_entry,
 )
@@ -76,8 +76,8 @@ class HostileMember:
         append = Append(*ends, TERM, Index(0), Term(0), first, tuple(entries), commit)
         self._stream(to).put(_batch(append))
 
-    def _votes(self) -> Mandate:
-        unsigned = Mandate(TERM, self._node_id, elected=True, signatures=())
+    def _votes(self) -> QuorumProof:
+        unsigned = QuorumProof(TERM, self._node_id, elected=True, signatures=())
         chain_id, keys = self._consortium.genesis.chain_id, self._consortium.keys
         signatures = [
             (node_id_of(name), sign_with(held.transports[0], chain_id, unsigned.statement))

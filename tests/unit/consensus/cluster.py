@@ -17,12 +17,12 @@ from twinledger.consensus import (
     HardState,
     Heartbeat,
     Index,
-    Mandate,
     Message,
     NodeId,
     Persist,
     PreVoteRequest,
     PreVoteResponse,
+    QuorumProof,
     Raft,
     ReadState,
     Ready,
@@ -36,7 +36,7 @@ from twinledger.consensus import (
     VoteResponse,
     make_entry,
 )
-from twinledger.consensus.election import loyal
+from twinledger.consensus.election import is_sticky
 from twinledger.simulation.signing import SimulatedSignatures
 
 Sent = TypeVar("Sent")
@@ -329,7 +329,7 @@ class Cluster:
         for other, node in self.nodes.items():
             if other == name or node.raft is None or node.raft.role is Role.LEADER:
                 continue
-            while loyal(node.raft._core):
+            while is_sticky(node.raft._core):
                 self.tick(other, settle=False)
         self.tick(name, times=PATIENCE, settle=False)
 
@@ -341,9 +341,9 @@ class Cluster:
         assert self[name].role is Role.CANDIDATE, f"{name} may not campaign"
         return self[name]
 
-    def follow(self, name: str, leader: str, term: int) -> Mandate:
+    def follow(self, name: str, leader: str, term: int) -> QuorumProof:
         """Let a node hear from a leader that everybody elected. Return the votes it was shown."""
-        votes = mandate(term, leader, *self.nodes, elected=True)
+        votes = quorum_proof(term, leader, *self.nodes, elected=True)
         beat = Heartbeat(NodeId(leader), NodeId(name), Term(term), Index(0), 0, votes)
         self[name].step(beat)
         assert self[name].leader == leader, f"{name} does not follow {leader}"
@@ -379,7 +379,7 @@ class Cluster:
         """Restart a node with a log of these terms, as if synced in an earlier life."""
         disk = self.disk(name)
         disk.log = list(chain(*terms))
-        agreed = mandate(term, "somebody", *self.nodes).encode()
+        agreed = quorum_proof(term, "somebody", *self.nodes).encode()
         disk.hard_state = HardState(Term(term), None, agreed)
         disk.commit = Index(commit)
         self.restart(name)
@@ -416,9 +416,9 @@ class Cluster:
         ]
 
 
-def mandate(term: int, candidate: str, *signers: str, elected: bool = False) -> Mandate:
+def quorum_proof(term: int, candidate: str, *signers: str, elected: bool = False) -> QuorumProof:
     """Return what these nodes signed: that a candidate may campaign in a term, or was elected."""
-    unsigned = Mandate(Term(term), NodeId(candidate), elected, ())
+    unsigned = QuorumProof(Term(term), NodeId(candidate), elected, ())
     signatures = [
         (NodeId(name), SimulatedSignatures(NodeId(name)).sign(unsigned.statement))
         for name in sorted(signers)
@@ -431,19 +431,19 @@ def vote_request(
 ) -> VoteRequest:
     """Return a request for a vote that a, b and c consented to."""
     log = Index(last_index), Term(last_term)
-    consents = mandate(term, candidate, *"abc")
+    consents = quorum_proof(term, candidate, *"abc")
     return VoteRequest(NodeId(candidate), NodeId(voter), Term(term), *log, consents)
 
 
 def consent(voter: str, candidate: str, term: int) -> PreVoteResponse:
     """Return the answer of a voter that lets a candidate campaign."""
-    ((_, signature),) = mandate(term, candidate, voter).signatures
+    ((_, signature),) = quorum_proof(term, candidate, voter).signatures
     return PreVoteResponse(NodeId(voter), NodeId(candidate), Term(term), True, signature)
 
 
 def vote(voter: str, candidate: str, term: int) -> VoteResponse:
     """Return the answer of a voter that votes for a candidate."""
-    ((_, signature),) = mandate(term, candidate, voter, elected=True).signatures
+    ((_, signature),) = quorum_proof(term, candidate, voter, elected=True).signatures
     return VoteResponse(NodeId(voter), NodeId(candidate), Term(term), True, signature)
 
 

@@ -7,10 +7,10 @@ from hypothesis import strategies as st
 
 from twinledger.consensus import BadConfiguration, ChangeInProgress, Configuration, Index, NodeId
 from twinledger.consensus.changes import (
-    begin_anew,
     is_step,
     leave_joint,
     next_configuration,
+    recovery_configuration,
     simple,
 )
 from twinledger.consensus.configuration import MAX_REMOVED
@@ -65,7 +65,7 @@ def test_a_joint_configuration_must_be_left_first() -> None:
 def test_what_begins_anew_has_new_voters_alone_and_removes_everybody_before() -> None:
     joint = Configuration((A, B), outgoing=(A,), removed=(NodeId("x"),))
     for before in (Configuration((A, B), learners=(C,), removed=(NodeId("x"),)), joint):
-        anew = begin_anew(before, (E, D), P, b"why")
+        anew = recovery_configuration(before, (E, D), P, b"why")
         gone = (NodeId("x"), *before.members)
         assert anew == Configuration((D, E), removed=gone, warrant=P, record=b"why")
         assert is_step(before, anew)
@@ -83,26 +83,26 @@ def test_what_begins_anew_has_new_voters_alone_and_removes_everybody_before() ->
 )
 def test_nothing_else_begins_anew(other: dict[str, Any]) -> None:
     before = Configuration((A, B))
-    anew = begin_anew(before, (D, E), P, b"why")
+    anew = recovery_configuration(before, (D, E), P, b"why")
     assert not is_step(before, replace(anew, **other))
 
 
 def test_who_was_there_before_does_not_begin_anew() -> None:
     for before in (Configuration((A, B)), Configuration((B,), removed=(A,))):
         with pytest.raises(BadConfiguration):
-            begin_anew(before, (A, D), P, b"why")
+            recovery_configuration(before, (A, D), P, b"why")
     with pytest.raises(BadConfiguration):
-        begin_anew(Configuration((B,)), (A,), P, b"")
+        recovery_configuration(Configuration((B,)), (A,), P, b"")
 
 
 def test_nobody_of_a_large_configuration_begins_anew() -> None:
     members = _sorted({NodeId(f"n{number:03}") for number in range(MAX_REMOVED + 1)})
     with pytest.raises(BadConfiguration):
-        begin_anew(Configuration(members), members[:1], P, b"why")
+        recovery_configuration(Configuration(members), members[:1], P, b"why")
 
 
 def test_the_next_step_has_no_record_any_more() -> None:
-    anew = begin_anew(Configuration((A,)), (B, C), P, b"why")
+    anew = recovery_configuration(Configuration((A,)), (B, C), P, b"why")
     assert next_configuration(anew, (B, C), (D,), P).record == b""
     joint = next_configuration(anew, (D, E), (), P)
     assert (joint.record, leave_joint(joint).record) == (b"", b"")

@@ -8,7 +8,7 @@ from tests.unit.consensus.cluster import (
     PATIENCE,
     PRE_VOTE,
     Cluster,
-    mandate,
+    quorum_proof,
     vote,
     vote_request,
 )
@@ -150,13 +150,13 @@ def test_a_message_of_a_past_term_is_answered_only_if_somebody_waits_for_it() ->
     cluster["b"].step(PreVoteRequest(C, B, Term(3), Index(0), Term(0)))
     cluster["b"].step(VoteRequest(C, B, Term(3), Index(0), Term(0)))
     answers = cluster.nodes["b"].work()
-    assert answers == [StaleTerm(B, C, Term(7), mandate(7, "somebody", *"abc"))]
+    assert answers == [StaleTerm(B, C, Term(7), quorum_proof(7, "somebody", *"abc"))]
     assert cluster["b"].dropped == {"past_term": 2}
 
 
 def test_a_stale_term_is_learnt() -> None:
     leader = Cluster("abc").elect("a")
-    leader.step(StaleTerm(B, A, Term(8), mandate(8, "c", *"bc")))
+    leader.step(StaleTerm(B, A, Term(8), quorum_proof(8, "c", *"bc")))
     assert (leader.role, leader.term) == (Role.FOLLOWER, Term(8))
 
 
@@ -245,7 +245,7 @@ def test_election_timeouts_suit_the_way_to_a_majority(
     cluster = Cluster("abcde")
     cluster.nodes["a"].settings = Settings(node=A, next_election_timeout=draw)
     cluster.restart("a")
-    cluster["a"].pace({NodeId(node): ticks for node, ticks in round_trips.items()})
+    cluster["a"].set_round_trips({NodeId(node): ticks for node, ticks in round_trips.items()})
     cluster.tick("a", times=ELECTION_TICKS, settle=False)
     assert drawn == [10, expected]
 
@@ -253,13 +253,13 @@ def test_election_timeouts_suit_the_way_to_a_majority(
 def test_the_leader_does_not_count_for_the_way_to_a_majority() -> None:
     cluster = Cluster("abc")
     cluster.elect("b")
-    cluster["a"].pace({B: 1, C: 20})
+    cluster["a"].set_round_trips({B: 1, C: 20})
     assert cluster["a"]._core.election_ticks == 30
 
 
 def test_a_leader_far_away_has_time_to_hear_the_first_answers() -> None:
     cluster = Cluster("abc")
-    cluster["a"].pace({B: 2 * ELECTION_TICKS, C: 2 * ELECTION_TICKS})
+    cluster["a"].set_round_trips({B: 2 * ELECTION_TICKS, C: 2 * ELECTION_TICKS})
     cluster.elect("a", quietly=True)
     cluster.tick("a", times=2 * ELECTION_TICKS, settle=False)
     cluster.settle()

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.consensus.cluster import GENESIS, Cluster, chain, mandate
+from tests.unit.consensus.cluster import GENESIS, Cluster, chain, quorum_proof
 from twinledger.consensus import (
     Append,
     AppendAccepted,
@@ -21,9 +21,9 @@ from twinledger.consensus import (
     EntryKind,
     Heartbeat,
     Index,
-    Mandate,
     Message,
     NodeId,
+    QuorumProof,
     Role,
     Snapshot,
     SnapshotOffer,
@@ -54,16 +54,16 @@ CONFIGURATIONS = st.builds(
     st.lists(NODES, max_size=3).map(tuple),
     st.lists(NODES, max_size=2).map(tuple),
 )
-MANDATES = st.one_of(
+PROOFS = st.one_of(
     st.builds(
-        mandate,
+        quorum_proof,
         st.integers(1, 6),
         st.sampled_from("abc"),
         *[st.sampled_from("abc")] * 2,
         elected=st.booleans(),
     ),
     st.builds(
-        Mandate,
+        QuorumProof,
         NUMBERS,
         NODES,
         st.booleans(),
@@ -76,8 +76,8 @@ FIELDS: dict[str, st.SearchStrategy[Any]] = {
     "previous_hash": HASHES,
     "entries": ENTRIES,
     "granted": st.booleans(),
-    "mandate": st.one_of(st.none(), MANDATES),
-    "order": st.binary(max_size=2),
+    "proof": st.one_of(st.none(), PROOFS),
+    "transfer_signature": st.binary(max_size=2),
     "signature": st.binary(max_size=2),
     "context": st.binary(max_size=2),
     "snapshot": st.builds(

@@ -15,21 +15,21 @@ def test_a_leader_that_lost_power_does_not_count_as_near() -> None:
     cluster.crash("b")
     cluster.tick("a", times=PATIENCE, settle=False)
     assert cluster.role("a") is Role.PRE_CANDIDATE
-    cluster["a"].pace({B: 1, C: FAR})  # nobody has found the connection to b broken yet
+    cluster["a"].set_round_trips({B: 1, C: FAR})  # nobody has found the connection to b broken yet
     assert cluster["a"]._core.election_ticks == 3 * FAR // 2
 
 
 def test_who_led_last_counts_where_no_majority_is_without_it() -> None:
     cluster = Cluster("ab")
     cluster.elect("b")
-    cluster["a"].pace({B: FAR})
+    cluster["a"].set_round_trips({B: FAR})
     assert cluster["a"]._core.election_ticks == 3 * FAR // 2
 
 
 def test_a_follower_waits_for_the_answer_of_a_leader_far_away() -> None:
     cluster = Cluster("abc")
     cluster.elect("a")
-    cluster["b"].pace({A: FAR, C: 1})
+    cluster["b"].set_round_trips({A: FAR, C: 1})
     cluster.lost = lambda message: isinstance(message, ReadRequest)
     cluster["b"].read_index(b"read")
     cluster.tick(times=2 * FAR + ELECTION_TICKS)
@@ -41,7 +41,7 @@ def test_a_follower_waits_for_the_answer_of_a_leader_far_away() -> None:
 def test_a_transfer_to_a_node_far_away_has_three_round_trips() -> None:
     cluster = Cluster("abc")
     leader = cluster.elect("a")
-    leader.pace({B: 1, C: ELECTION_TICKS})
+    leader.set_round_trips({B: 1, C: ELECTION_TICKS})
     cluster.lost = lambda message: isinstance(message, TimeoutNow)
     leader.transfer_leadership(C)
     cluster.tick(times=3 * ELECTION_TICKS)
@@ -54,7 +54,7 @@ def test_a_transfer_to_a_node_far_away_has_three_round_trips() -> None:
 def test_a_learner_far_away_keeps_up_as_far_as_its_distance_allows(measured: int) -> None:
     cluster = Cluster("abc", learners="d")
     leader = cluster.elect("a")
-    leader.pace({B: 1, C: 1, D: measured})
+    leader.set_round_trips({B: 1, C: 1, D: measured})
 
     def near(message: Message) -> bool:
         return D not in (message.sender, message.recipient)

@@ -11,7 +11,7 @@ from tests.unit.consensus.cluster import (
     PATIENCE,
     Cluster,
     chain,
-    mandate,
+    quorum_proof,
     vote,
     vote_request,
 )
@@ -22,11 +22,11 @@ from twinledger.consensus import (
     HardState,
     Heartbeat,
     Index,
-    Mandate,
     Message,
     NodeId,
     PreVoteRequest,
     PreVoteResponse,
+    QuorumProof,
     ReadRequest,
     Role,
     Snapshot,
@@ -41,19 +41,19 @@ from twinledger.consensus import (
     proof_checks,
     statement,
 )
-from twinledger.consensus.election import loyal
+from twinledger.consensus.election import is_sticky
 from twinledger.simulation.signing import SimulatedSignatures
 
 A, B, C, D, E = map(NodeId, "abcde")
 HIGH = Term(9)
-QUORUM = mandate(9, "c", *"bc")
+QUORUM = quorum_proof(9, "c", *"bc")
 
 
-def beat(sender: str, term: int, votes: Mandate | None) -> Heartbeat:
+def beat(sender: str, term: int, votes: QuorumProof | None) -> Heartbeat:
     return Heartbeat(NodeId(sender), B, Term(term), Index(0), 0, votes)
 
 
-def changed(**fields: Any) -> Mandate:
+def changed(**fields: Any) -> QuorumProof:
     """Return what b and c signed, with something else in it than they signed."""
     return replace(QUORUM, **fields)
 
@@ -62,10 +62,10 @@ def changed(**fields: Any) -> Mandate:
     "shown",
     [
         None,
-        mandate(8, "c", *"bc"),
-        mandate(10, "c", *"bc"),
-        mandate(9, "c", "c"),
-        mandate(9, "c", *"cd"),
+        quorum_proof(8, "c", *"bc"),
+        quorum_proof(10, "c", *"bc"),
+        quorum_proof(9, "c", "c"),
+        quorum_proof(9, "c", *"cd"),
         changed(signatures=(QUORUM.signatures[1], QUORUM.signatures[1])),
         changed(signatures=((B, b"forged"), QUORUM.signatures[1])),
         changed(signatures=((B, QUORUM.signatures[1][1]), QUORUM.signatures[1])),
@@ -74,8 +74,8 @@ def changed(**fields: Any) -> Mandate:
     ],
     ids=[
         "nothing",
-        "a mandate of the term before",
-        "a mandate of the term after",
+        "a proof of the term before",
+        "a proof of the term after",
         "one signer",
         "signers without a vote",
         "one signer twice",
@@ -85,7 +85,7 @@ def changed(**fields: Any) -> Mandate:
         "consents as votes",
     ],
 )
-def test_a_higher_term_needs_the_mandate_of_a_quorum(shown: Mandate | None) -> None:
+def test_a_higher_term_needs_the_proof_of_a_quorum(shown: QuorumProof | None) -> None:
     for message in (
         StaleTerm(C, B, HIGH),
         VoteRequest(C, B, HIGH, Index(9), Term(8)),
@@ -93,11 +93,11 @@ def test_a_higher_term_needs_the_mandate_of_a_quorum(shown: Mandate | None) -> N
         PreVoteRequest(C, B, Term(HIGH + 1), Index(9), Term(8)),
     ):
         cluster = Cluster("abc", learners="d")
-        cluster["b"].step(replace(message, mandate=shown))
+        cluster["b"].step(replace(message, proof=shown))
         assert cluster["b"].term == 0
 
         # The same from another, with all that it takes.
-        cluster["b"].step(replace(message, sender=A, mandate=QUORUM))
+        cluster["b"].step(replace(message, sender=A, proof=QUORUM))
         assert cluster["b"].term == HIGH
 
 
@@ -105,9 +105,9 @@ def test_while_voters_change_it_needs_a_quorum_of_each_half() -> None:
     cluster = Cluster("abc")
     cluster.disk("b").configuration = Configuration((A, D, E), outgoing=(A, B, C))
     cluster.restart("b")
-    cluster["b"].step(StaleTerm(A, B, HIGH, mandate(9, "a", *"abc")))
+    cluster["b"].step(StaleTerm(A, B, HIGH, quorum_proof(9, "a", *"abc")))
     assert cluster["b"].term == 0
-    cluster["b"].step(StaleTerm(C, B, HIGH, mandate(9, "a", *"acd")))
+    cluster["b"].step(StaleTerm(C, B, HIGH, quorum_proof(9, "a", *"acd")))
     assert cluster["b"].term == HIGH
 
 
@@ -124,7 +124,7 @@ def test_while_voters_change_it_needs_a_quorum_of_each_half() -> None:
     ],
     ids=lambda message: type(message).__name__,
 )
-def test_a_message_that_shows_no_mandate_moves_no_term(message: Message) -> None:
+def test_a_message_that_shows_no_proof_moves_no_term(message: Message) -> None:
     cluster = Cluster("abc")
     cluster["b"].step(message)
     assert (cluster["b"].term, cluster["b"].last_index) == (0, 0)
@@ -132,12 +132,12 @@ def test_a_message_that_shows_no_mandate_moves_no_term(message: Message) -> None
 
 @pytest.mark.parametrize(
     "votes",
-    [None, mandate(1, "c", *"abc"), mandate(1, "a", *"abc", elected=True)],
+    [None, quorum_proof(1, "c", *"abc"), quorum_proof(1, "a", *"abc", elected=True)],
     ids=["no votes", "consents only", "votes for another"],
 )
-def test_who_was_not_elected_leads_nobody_and_resets_no_timer(votes: Mandate | None) -> None:
+def test_who_was_not_elected_leads_nobody_and_resets_no_timer(votes: QuorumProof | None) -> None:
     cluster = Cluster("abc")
-    cluster["b"].step(StaleTerm(A, B, Term(1), mandate(1, "c", *"abc")))
+    cluster["b"].step(StaleTerm(A, B, Term(1), quorum_proof(1, "c", *"abc")))
     snapshot = Snapshot(Index(5), Term(1), GENESIS, cluster.configuration, b"")
     for _ in range(PATIENCE):
         assert cluster["b"].role is Role.FOLLOWER
@@ -156,9 +156,9 @@ def test_a_leader_shows_its_votes_until_a_follower_answers() -> None:
     cluster.crash("c")
     cluster.elect("a")
     cluster.tick("a", times=3)
-    shown = {name: cluster.sent(Heartbeat, recipient=name)[-1].mandate for name in "bc"}
+    shown = {name: cluster.sent(Heartbeat, recipient=name)[-1].proof for name in "bc"}
     assert shown["b"] is None
-    assert shown["c"] == mandate(1, "a", *"ab", elected=True)
+    assert shown["c"] == quorum_proof(1, "a", *"ab", elected=True)
 
 
 def test_a_restarted_follower_takes_its_leader_again() -> None:
@@ -187,14 +187,18 @@ def test_a_restarted_follower_takes_its_leader_again_whose_voters_have_other_key
 
 @pytest.mark.parametrize(
     "shown",
-    [mandate(1, "a", *"abc"), mandate(2, "c", *"abc"), mandate(1, "c", *"abc", elected=True)],
+    [
+        quorum_proof(1, "a", *"abc"),
+        quorum_proof(2, "c", *"abc"),
+        quorum_proof(1, "c", *"abc", elected=True),
+    ],
     ids=["to another candidate", "to another term", "votes"],
 )
-def test_a_vote_needs_consents_to_this_candidate_in_this_term(shown: Mandate) -> None:
+def test_a_vote_needs_consents_to_this_candidate_in_this_term(shown: QuorumProof) -> None:
     cluster = Cluster("abc")
-    cluster["b"].step(StaleTerm(A, B, Term(1), mandate(1, "a", *"abc")))
+    cluster["b"].step(StaleTerm(A, B, Term(1), quorum_proof(1, "a", *"abc")))
     request = vote_request("c", "b", 1)
-    cluster["b"].step(replace(request, mandate=shown))
+    cluster["b"].step(replace(request, proof=shown))
     assert cluster["b"].vote is None
     cluster.tick("b", times=ELECTION_TICKS, settle=False)
     cluster["b"].step(request)
@@ -219,14 +223,14 @@ def consents(cluster: Cluster, voter: str, candidate: str, order: bytes = b"") -
     core = cluster[voter]
     log = Index(99), core.term
     request = PreVoteRequest(NodeId(candidate), NodeId(voter), Term(core.term + 1), *log, None)
-    core.step(replace(request, order=order))
+    core.step(replace(request, transfer_signature=order))
     answers = cluster.nodes[voter].work()
     return any(isinstance(answer, PreVoteResponse) and answer.granted for answer in answers)
 
 
 def test_a_term_that_has_begun_gets_its_chance_before_the_next() -> None:
     cluster = Cluster("abc")
-    cluster["b"].step(StaleTerm(C, B, Term(1), mandate(1, "c", *"bc")))
+    cluster["b"].step(StaleTerm(C, B, Term(1), quorum_proof(1, "c", *"bc")))
     assert not consents(cluster, "b", "a")
     cluster.tick("b", times=ELECTION_TICKS // 2, settle=False)
     assert consents(cluster, "b", "a")
@@ -258,7 +262,7 @@ def began(candidates: str) -> Cluster:
     """Return a cluster in which b saw these begin a term each, from term 1 on."""
     cluster = Cluster("abc", learners="d")
     for term, name in enumerate(candidates, 1):
-        cluster["b"].step(StaleTerm(A, B, Term(term), mandate(term, name, *"abc")))
+        cluster["b"].step(StaleTerm(A, B, Term(term), quorum_proof(term, name, *"abc")))
     return cluster
 
 
@@ -299,7 +303,7 @@ def test_a_wait_holds_for_a_leader_whose_term_before_was_short(led: int, wait: i
 
 
 def test_a_wait_is_not_kept_for_who_may_not_vote() -> None:
-    assert began("dc")["b"]._core.tried.keys() == {C}
+    assert began("dc")["b"]._core.candidacies.keys() == {C}
 
 
 @pytest.mark.parametrize(
@@ -344,7 +348,7 @@ def test_the_order_of_a_leader_that_is_not_known_here_is_not_held_against_its_su
     cluster = Cluster("abc")
     cluster.follow("b", "a", term=1)
     order = ordered("c", "a", term=4)
-    cluster["b"].step(PreVoteRequest(C, B, Term(4), Index(1), Term(1), mandate(3, "a"), order))
+    cluster["b"].step(PreVoteRequest(C, B, Term(4), Index(1), Term(1), quorum_proof(3, "a"), order))
     cluster.follow("b", "c", term=4)
 
 
@@ -353,9 +357,9 @@ def test_the_order_of_a_leader_that_is_not_known_here_is_not_held_against_its_su
 
 def test_voters_that_a_node_has_not_heard_of_yet_count_like_those_that_it_knows() -> None:
     cluster = Cluster("abcd")
-    cluster["b"].step(beat("a", 1, mandate(1, "a", *"ae", elected=True)))
+    cluster["b"].step(beat("a", 1, quorum_proof(1, "a", *"ae", elected=True)))
     assert cluster["b"].leader is None
-    cluster["b"].step(beat("c", 1, mandate(1, "c", *"ace", elected=True)))
+    cluster["b"].step(beat("c", 1, quorum_proof(1, "c", *"ace", elected=True)))
     assert cluster["b"].leader == C
 
 
@@ -363,7 +367,7 @@ def test_newcomers_lead_no_node_without_the_vote_of_a_member_that_it_knows() -> 
     cluster = Cluster("a", learners="b", outsiders="cd")
     cluster.elect("a")
     for voters, leader in (("c", A), ("cd", A), ("ac", C)):
-        votes = mandate(2, "c", *voters, elected=True)
+        votes = quorum_proof(2, "c", *voters, elected=True)
         for name in "ab":
             cluster[name].step(replace(beat("c", 2, votes), recipient=NodeId(name)))
             assert cluster[name].leader == leader
@@ -374,19 +378,19 @@ def test_who_is_followed_by_few_signatures_is_replaced_with_everybodys_help() ->
     cluster = Cluster("abcd")
     cluster.tick("b", times=proof_checks._BEHIND_AFTER * ELECTION_TICKS + 1, settle=False)
     for _ in range(ELECTION_TICKS):
-        cluster["b"].step(beat("a", 1, mandate(1, "a", *"ae", elected=True)))
+        cluster["b"].step(beat("a", 1, quorum_proof(1, "a", *"ae", elected=True)))
         cluster["b"].tick()
     assert cluster["b"].leader == A
-    assert not loyal(cluster["b"]._core)
-    cluster["b"].step(StaleTerm(C, B, Term(2), mandate(2, "c", *"acd")))
+    assert not is_sticky(cluster["b"]._core)
+    cluster["b"].step(StaleTerm(C, B, Term(2), quorum_proof(2, "c", *"acd")))
     cluster.follow("b", "c", term=2)
-    assert loyal(cluster["b"]._core)
+    assert is_sticky(cluster["b"]._core)
 
 
 @pytest.mark.parametrize("signers", ["f", "fg"])
 def test_a_node_with_an_old_configuration_follows_whom_two_nodes_voted_for(signers: str) -> None:
     cluster = Cluster("abcde")
-    leading = beat("f", 5, mandate(5, "f", *signers, elected=True))
+    leading = beat("f", 5, quorum_proof(5, "f", *signers, elected=True))
     for _ in range(proof_checks._BEHIND_AFTER * ELECTION_TICKS):
         cluster["b"].step(leading)
         assert cluster["b"].term == 0
@@ -404,7 +408,7 @@ def test_who_is_cut_off_from_all_but_one_follows_that_one_only_when_its_operator
     """One liar could else have it commit what the others, who are down, never will."""
     cluster = Cluster("abcd", follow_few=follow_few)
     cluster.tick("b", times=100 * proof_checks._BEHIND_AFTER * ELECTION_TICKS, settle=False)
-    cluster["b"].step(beat("c", 1, mandate(1, "c", *"bc", elected=True)))
+    cluster["b"].step(beat("c", 1, quorum_proof(1, "c", *"bc", elected=True)))
     assert cluster["b"].leader == leader
 
 
@@ -416,7 +420,7 @@ def test_a_node_that_knew_seven_voters_follows_the_last_two_when_its_operator_sa
 ) -> None:
     cluster = Cluster("abcdefg", follow_few=follow_few)
     cluster.tick("b", times=(proof_checks._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
-    cluster["b"].step(beat("c", 1, mandate(1, "c", *signers, elected=True)))
+    cluster["b"].step(beat("c", 1, quorum_proof(1, "c", *signers, elected=True)))
     assert cluster["b"].leader == leader
 
 
@@ -424,12 +428,12 @@ def test_no_few_who_are_cut_off_from_the_others_vote_for_each_other() -> None:
     """They consent, for they hear no leader. One liar among them could else lead them all."""
     cluster = Cluster("abcdef")
     cluster.tick("b", times=(proof_checks._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
-    consents = mandate(1, "f", *"bcf")
+    consents = quorum_proof(1, "f", *"bcf")
     cluster["b"].step(VoteRequest(NodeId("f"), B, Term(1), Index(0), Term(0), consents))
     assert (cluster["b"].term, cluster["b"].vote) == (0, None)
 
 
-def test_after_a_mandate_that_does_not_hold_nothing_of_its_sender_is_checked_for_a_while() -> None:
+def test_after_a_proof_that_does_not_hold_nothing_of_its_sender_is_checked_for_a_while() -> None:
     cluster = Cluster("abc")
     forged = changed(signatures=((B, b"forged"), QUORUM.signatures[1]))
     cluster["b"].step(StaleTerm(C, B, HIGH, forged))
@@ -444,7 +448,7 @@ def test_after_a_mandate_that_does_not_hold_nothing_of_its_sender_is_checked_for
 def test_a_leader_shows_the_votes_that_came_late_as_well() -> None:
     cluster = Cluster("abc")
     cluster.elect("a", quietly=True)
-    votes = cluster["a"]._core.mandate
+    votes = cluster["a"]._core.proof
     assert votes is not None
     assert dict(votes.signatures).keys() == {A, B, C}
 
@@ -484,7 +488,7 @@ def test_a_leader_has_the_votes_of_who_may_vote_since_lately() -> None:
     leader, new = cluster.elect("a"), NodeId("x")
     leader.propose_configuration((A, B, C, new), (), leader.commit)
     cluster.tick(times=2)
-    votes = leader._core.mandate
+    votes = leader._core.proof
     assert votes is not None
     assert new in dict(votes.signatures)
 
@@ -497,7 +501,7 @@ def test_a_leader_hands_over_when_too_few_are_left_who_could_vote_for_it(
     cluster = Cluster("abc", learners="x")
     cluster.crash("c", "x")
     cluster.elect("a")
-    cluster.disk("c").hard_state = HardState(Term(1), C, mandate(1, "c", *"bc").encode())
+    cluster.disk("c").hard_state = HardState(Term(1), C, quorum_proof(1, "c", *"bc").encode())
     cluster.restart("c")
     cluster.tick()
     cluster.crash("b")
@@ -516,7 +520,7 @@ def test_a_leader_hands_over_when_too_few_are_left_who_could_vote_for_it(
 def test_who_voted_for_two_leaders_of_one_term_is_named() -> None:
     cluster = Cluster("abcde")
     cluster.follow("b", "a", term=1)
-    shown = mandate(1, "c", *"cde", elected=True)
+    shown = quorum_proof(1, "c", *"cde", elected=True)
     forged = replace(shown, signatures=((A, b"forged"), *shown.signatures))
     for _ in range(2):
         cluster["b"].step(beat("c", 1, forged))
@@ -527,7 +531,7 @@ def test_who_voted_for_two_leaders_of_one_term_is_named() -> None:
 def test_nobody_is_named_for_consents_to_two_candidates_or_for_votes_in_two_terms() -> None:
     cluster = Cluster("abcde")
     cluster.follow("b", "a", term=1)
-    cluster["b"].step(beat("d", 1, mandate(1, "d", *"cde")))
+    cluster["b"].step(beat("d", 1, quorum_proof(1, "d", *"cde")))
     cluster.follow("b", "e", term=2)
     assert cluster["b"].double_voters == frozenset()
 
@@ -535,7 +539,7 @@ def test_nobody_is_named_for_consents_to_two_candidates_or_for_votes_in_two_term
 def test_nodes_of_one_owner_do_not_convince_a_node_that_may_be_behind(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    votes = mandate(1, "y", "y", "z", elected=True)
+    votes = quorum_proof(1, "y", "y", "z", elected=True)
     for owners, leader in (({"y": "liar", "z": "liar"}, None), ({"y": "one", "z": "two"}, "y")):
         monkeypatch.setattr(
             SimulatedSignatures, "owner", lambda _, node, of=owners: of.get(node, node)
@@ -560,9 +564,9 @@ def test_who_lost_power_before_it_could_write_the_votes_down_is_shown_them_again
 
 
 def test_who_begins_with_an_epoch_votes_by_the_consents_of_those_who_vote_in_it() -> None:
-    for begins_with, granted in ((), False), ((D, E, NodeId("f")), True):
-        cluster = Cluster("abcd", outsiders="xyz", begins_with=begins_with)
-        request = replace(vote_request("e", "x", 9), mandate=mandate(9, "e", *"de"))
+    for initial_voters, granted in ((), False), ((D, E, NodeId("f")), True):
+        cluster = Cluster("abcd", outsiders="xyz", initial_voters=initial_voters)
+        request = replace(vote_request("e", "x", 9), proof=quorum_proof(9, "e", *"de"))
         cluster["x"].step(request)
         answers = cluster.nodes["x"].work()
         assert [

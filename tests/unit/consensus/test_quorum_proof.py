@@ -2,12 +2,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from twinledger.consensus import Mandate, NodeId, Term
+from twinledger.consensus import NodeId, QuorumProof, Term
 from twinledger.consensus.types import MAX_NUMBER
 
 NAMES = st.text(st.characters(codec="utf-8"), min_size=1, max_size=63).map(NodeId)
-MANDATES = st.builds(
-    Mandate,
+PROOFS = st.builds(
+    QuorumProof,
     st.integers(1, MAX_NUMBER - 1).map(Term),
     NAMES,
     st.booleans(),
@@ -19,19 +19,19 @@ HEADER = b"\x00" * 7 + b"\x05\x01"
 """Of votes in term 5."""
 
 
-@given(MANDATES)
-def test_a_mandate_is_read_as_it_was_written(mandate: Mandate) -> None:
-    assert Mandate.decode(mandate.encode()) == mandate
+@given(PROOFS)
+def test_a_proof_is_read_as_it_was_written(proof: QuorumProof) -> None:
+    assert QuorumProof.decode(proof.encode()) == proof
 
 
-@given(MANDATES, st.integers(0, 300), st.binary(max_size=3))
-def test_bytes_are_one_mandate_written_in_one_manner_or_none(
-    mandate: Mandate, position: int, change: bytes
+@given(PROOFS, st.integers(0, 300), st.binary(max_size=3))
+def test_bytes_are_one_proof_written_in_one_manner_or_none(
+    proof: QuorumProof, position: int, change: bytes
 ) -> None:
-    data = mandate.encode()
+    data = proof.encode()
     changed = data[:position] + change + data[position + 1 :]
     try:
-        read = Mandate.decode(changed)
+        read = QuorumProof.decode(changed)
     except ValueError:
         return
     assert read.encode() == changed
@@ -75,11 +75,11 @@ def test_bytes_are_one_mandate_written_in_one_manner_or_none(
     ],
 )
 def test_what_is_malformed_is_refused(data: bytes) -> None:
-    with pytest.raises(ValueError, match=r"mandate|decode"):
-        Mandate.decode(data)
+    with pytest.raises(ValueError, match=r"proof|decode"):
+        QuorumProof.decode(data)
 
 
 def test_a_well_formed_one_is_not_refused() -> None:
-    assert Mandate.decode(HEADER + b"\x01a\x01b\x01s\x01c\x00") == Mandate(
+    assert QuorumProof.decode(HEADER + b"\x01a\x01b\x01s\x01c\x00") == QuorumProof(
         Term(5), NodeId("a"), True, ((NodeId("b"), b"s"), (NodeId("c"), b""))
     )

@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from tests.unit.consensus.cluster import mandate
+from tests.unit.consensus.cluster import quorum_proof
 from tests.unit.node.empty_log import GENESIS, EmptyLog
 from twinledger.consensus import (
     Append,
@@ -86,7 +86,7 @@ class Led:
         self.hear_time()
         for _ in range(TICKS):
             self.core.tick()
-        consent, vote = (mandate(2, ME, BEFORE, elected=elected) for elected in (False, True))
+        consent, vote = (quorum_proof(2, ME, BEFORE, elected=elected) for elected in (False, True))
         signed = consent.signatures[0][1]
         self.replica.step(PreVoteResponse(BEFORE, ME, Term(2), granted=True, signature=signed))
         self.core.persisted(3)  # the term, the block, then the vote
@@ -107,7 +107,7 @@ class Led:
 
     def follow(self, term: int) -> None:
         """Hear from the other node as the leader of a later term."""
-        votes = mandate(term, BEFORE, BEFORE, ME, elected=True)
+        votes = quorum_proof(term, BEFORE, BEFORE, ME, elected=True)
         self.replica.step(Heartbeat(BEFORE, ME, Term(term), Index(0), 1, votes))
 
     def execute(self, height: int, *settled: TransactionId) -> None:

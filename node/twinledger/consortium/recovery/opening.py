@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from twinledger.consensus import BadConfiguration, Configuration, Index, begin_anew
+from twinledger.consensus import BadConfiguration, Configuration, Index, recovery_configuration
 from twinledger.consortium.governed import CONFIGURATION_KEY, load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
 from twinledger.consortium.recovery.file import RecoveryFile
@@ -55,7 +55,7 @@ def configuration_of(before: Configuration, recovery: RecoveryFile) -> Configura
     """
     voters = [node.node_id for each in recovery.members for node in each.member.nodes]
     try:
-        return begin_anew(before, voters, Index(recovery.fork.height), recovery.raw)
+        return recovery_configuration(before, voters, Index(recovery.fork.height), recovery.raw)
     except BadConfiguration as error:
         raise LedgerError(Code.RECOVERY_INVALID, str(error)) from error
 

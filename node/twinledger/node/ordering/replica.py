@@ -223,7 +223,7 @@ class Replica:
 
     def hung_up(self, peer: NodeId) -> None:
         """Tell the core that the last stream on which a peer sends to us is gone."""
-        self._guarded(lambda: self.core.hung_up(peer))
+        self._guarded(lambda: self.core.disconnected(peer))
 
     def defy(self, leader: NodeId) -> None:
         """Neither follow nor elect the leader for a while, as if what it sends were lost.
@@ -286,7 +286,9 @@ class Replica:
     async def _suit_distance(self) -> None:
         while True:
             seconds = self.transport.round_trips()
-            self.core.pace({node: math.ceil(each / self.tick_s) for node, each in seconds.items()})
+            self.core.set_round_trips(
+                {node: math.ceil(each / self.tick_s) for node, each in seconds.items()}
+            )
             await asyncio.sleep(_PACE_S)
 
     async def _write(self) -> None:

@@ -46,7 +46,7 @@ READ_CONTEXT_BYTES: Final = 16
 RETRY_AFTER_US_MAX: Final = 60_000_000
 """No node asks another to wait for longer."""
 
-MANDATE_BYTES_MAX: Final = 64 << 10
+QUORUM_PROOF_BYTES_MAX: Final = 64 << 10
 """The signatures of some 400 nodes."""
 
 _NAME_BYTES: Final = 64
@@ -85,7 +85,7 @@ _WITHIN_MESSAGE: Final = _up_to(ANSWER_BYTES_MAX)
 """Bounded by the message alone, which holds little else."""
 _CERTIFICATE: Final = _up_to(note.MAX_BYTES)
 _VOTE_SIGNATURE: Final = _up_to(SIGNATURE_BYTES_MAX)
-_MANDATE: Final = _up_to(MANDATE_BYTES_MAX)
+_QUORUM_PROOF: Final = _up_to(QUORUM_PROOF_BYTES_MAX)
 _PATH: Final = _up_to(MAX_HASHES * HASH_BYTES)
 
 BOUNDS: Final[Mapping[str, Bound]] = {
@@ -134,12 +134,12 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "ConsensusBatch.messages": Bound(1, MESSAGES_MAX),
     "ConsensusMessage.sender": _NAME,
     "ConsensusMessage.recipient": _NAME,
-    "VoteQuestion.mandate": _MANDATE,
-    "VoteQuestion.order": _VOTE_SIGNATURE,
+    "VoteQuestion.proof": _QUORUM_PROOF,
+    "VoteQuestion.transfer_signature": _VOTE_SIGNATURE,
     "VoteAnswer.signature": _VOTE_SIGNATURE,
-    "HeartbeatRound.mandate": _MANDATE,
-    "StaleTermNotice.mandate": _MANDATE,
-    "TimeoutNowOrder.order": _VOTE_SIGNATURE,
+    "HeartbeatRound.proof": _QUORUM_PROOF,
+    "StaleTermNotice.proof": _QUORUM_PROOF,
+    "TimeoutNowOrder.transfer_signature": _VOTE_SIGNATURE,
     "AppendEntries.previous_hash": _HASH,
     "AppendEntries.entries": _up_to(ENTRIES_MAX),
     "LogEntry.payload": _up_to(ENTRY_BYTES_MAX),

@@ -18,11 +18,11 @@ from twinledger.consensus import (
     Heartbeat,
     HeartbeatResponse,
     Index,
-    Mandate,
     Message,
     NodeId,
     PreVoteRequest,
     PreVoteResponse,
+    QuorumProof,
     ReadRequest,
     ReadResponse,
     Snapshot,
@@ -70,18 +70,18 @@ def _encode_question(wire: ConsensusMessage, m: PreVoteRequest | VoteRequest) ->
     question = wire.vote_request if isinstance(m, VoteRequest) else wire.pre_vote_request
     question.last_index = m.last_index
     question.last_term = m.last_term
-    question.mandate = _encode_mandate(m.mandate)
+    question.proof = _encode_proof(m.proof)
     if isinstance(m, PreVoteRequest):
-        question.order = m.order
+        question.transfer_signature = m.transfer_signature
     question.SetInParent()
 
 
-def _encode_mandate(mandate: Mandate | None) -> bytes:
-    return b"" if mandate is None else mandate.encode()
+def _encode_proof(proof: QuorumProof | None) -> bytes:
+    return b"" if proof is None else proof.encode()
 
 
-def _decode_mandate(data: bytes) -> Mandate | None:
-    return Mandate.decode(data) if data else None
+def _decode_proof(data: bytes) -> QuorumProof | None:
+    return QuorumProof.decode(data) if data else None
 
 
 def _encode_answer(wire: ConsensusMessage, m: PreVoteResponse | VoteResponse) -> None:
@@ -150,7 +150,7 @@ def _encode_rejected(wire: ConsensusMessage, m: AppendRejected) -> None:
 def _encode_heartbeat(wire: ConsensusMessage, m: Heartbeat) -> None:
     wire.heartbeat.commit = m.commit
     wire.heartbeat.round = m.round
-    wire.heartbeat.mandate = _encode_mandate(m.mandate)
+    wire.heartbeat.proof = _encode_proof(m.proof)
     wire.heartbeat.SetInParent()
 
 
@@ -160,12 +160,12 @@ def _encode_heartbeat_response(wire: ConsensusMessage, m: HeartbeatResponse) -> 
 
 
 def _encode_stale_term(wire: ConsensusMessage, m: StaleTerm) -> None:
-    wire.stale_term.mandate = _encode_mandate(m.mandate)
+    wire.stale_term.proof = _encode_proof(m.proof)
     wire.stale_term.SetInParent()
 
 
 def _encode_timeout_now(wire: ConsensusMessage, m: TimeoutNow) -> None:
-    wire.timeout_now.order = m.order
+    wire.timeout_now.transfer_signature = m.transfer_signature
     wire.timeout_now.SetInParent()
 
 
@@ -224,11 +224,11 @@ _ENCODERS: Final[dict[type, Callable[..., None]]] = {
 
 _DECODERS: Final[dict[str, Callable[..., Message]]] = {
     "pre_vote_request": lambda s, r, t, w: PreVoteRequest(
-        s, r, t, w.last_index, w.last_term, _decode_mandate(w.mandate), w.order
+        s, r, t, w.last_index, w.last_term, _decode_proof(w.proof), w.transfer_signature
     ),
     "pre_vote_response": lambda s, r, t, w: PreVoteResponse(s, r, t, w.granted, w.signature),
     "vote_request": lambda s, r, t, w: VoteRequest(
-        s, r, t, w.last_index, w.last_term, _decode_mandate(w.mandate)
+        s, r, t, w.last_index, w.last_term, _decode_proof(w.proof)
     ),
     "vote_response": lambda s, r, t, w: VoteResponse(s, r, t, w.granted, w.signature),
     "append": _decode_append,
@@ -236,12 +236,10 @@ _DECODERS: Final[dict[str, Callable[..., Message]]] = {
     "append_rejected": lambda s, r, t, w: AppendRejected(
         s, r, t, w.previous_index, w.hint_index, w.hint_term
     ),
-    "heartbeat": lambda s, r, t, w: Heartbeat(
-        s, r, t, w.commit, w.round, _decode_mandate(w.mandate)
-    ),
+    "heartbeat": lambda s, r, t, w: Heartbeat(s, r, t, w.commit, w.round, _decode_proof(w.proof)),
     "heartbeat_response": lambda s, r, t, w: HeartbeatResponse(s, r, t, w.round),
-    "stale_term": lambda s, r, t, w: StaleTerm(s, r, t, _decode_mandate(w.mandate)),
-    "timeout_now": lambda s, r, t, w: TimeoutNow(s, r, t, w.order),
+    "stale_term": lambda s, r, t, w: StaleTerm(s, r, t, _decode_proof(w.proof)),
+    "timeout_now": lambda s, r, t, w: TimeoutNow(s, r, t, w.transfer_signature),
     "snapshot_offer": _decode_offer,
     "snapshot_status": lambda s, r, t, w: SnapshotStatus(s, r, t, w.index),
     "read_request": lambda s, r, t, w: ReadRequest(s, r, t, w.context),

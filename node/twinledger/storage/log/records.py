@@ -4,7 +4,7 @@
     c index u64  empty: the entry at this index is a configuration
     e index u64  entry: term u64, kind u8, rolling hash 32, then the payload
     s            state: sequence u64, term u64, commit u64, the vote (its length u8, then UTF-8),
-                 then the term's mandate, as consensus encodes it; both are empty when there is none
+                 then the term's proof, as consensus encodes it; both are empty when there is none
 
 The rolling hash is the entry's checksum: it covers the payload and everything before it. The
 records a and s end with one of their own, the first 8 bytes of the SHA-256 of what stands before.
@@ -123,7 +123,7 @@ def encode_state(state: LogState) -> bytes:
     hard = state.hard_state
     vote = (hard.vote or "").encode()
     numbers = _STATE.pack(state.sequence, hard.term, state.commit, len(vote))
-    return _sealed(numbers + vote + hard.mandate)
+    return _sealed(numbers + vote + hard.proof)
 
 
 def decode_state(record: bytes) -> LogState:
@@ -136,10 +136,10 @@ def decode_state(record: bytes) -> LogState:
         content = _opened(record)
         sequence, term, commit, length = _STATE.unpack_from(content)
         vote = content[_STATE.size :][:length].decode()
-        mandate = content[_STATE.size + length :]
+        proof = content[_STATE.size + length :]
     except (ValueError, struct.error) as error:
         raise damaged("The log's state record is not readable") from error
-    hard_state = HardState(Term(term), NodeId(vote) if vote else None, mandate)
+    hard_state = HardState(Term(term), NodeId(vote) if vote else None, proof)
     return LogState(sequence, hard_state, Index(commit))
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.unit.client.looped import looped, until
-from tests.unit.consensus.cluster import mandate
+from tests.unit.consensus.cluster import quorum_proof
 from tests.unit.node.empty_log import GENESIS, EmptyLog
 from twinledger.consensus import (
     Append,
@@ -60,7 +60,9 @@ def replica(log: Any = None) -> Replica:
     )
 
 
-ELECTED = Heartbeat(LEADER, ME, Term(1), Index(0), 1, mandate(1, LEADER, LEADER, ME, elected=True))
+ELECTED = Heartbeat(
+    LEADER, ME, Term(1), Index(0), 1, quorum_proof(1, LEADER, LEADER, ME, elected=True)
+)
 
 
 def following() -> Replica:

@@ -20,8 +20,8 @@ SECOND = c.make_entry(
     FIRST.hash, 9, 3, c.EntryKind.CONFIGURATION, c.Configuration(("a", "b")).encode()
 )
 ENDS = ("a", "b", 7)
-CONSENTS = c.Mandate(7, "a", False, (("a", b"one"), ("b", b"another")))
-VOTES = c.Mandate(7, "a", True, ())
+CONSENTS = c.QuorumProof(7, "a", False, (("a", b"one"), ("b", b"another")))
+VOTES = c.QuorumProof(7, "a", True, ())
 
 ONE_APPEND = c.Append(*ENDS, 7, 2, GENESIS, (FIRST, SECOND), 6)
 MESSAGES: list[Any] = [

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.consensus.cluster import mandate
+from tests.unit.consensus.cluster import quorum_proof
 from tests.unit.storage.conformance.stores import OnLevelDB, RefusedError, Simulated, Store, Tail
 from twinledger.consensus import (
     Configuration,
@@ -66,7 +66,7 @@ def votes_for(store: Store, candidate: NodeId, term: int) -> bool:
         verdict=lambda _before, _after: Verdict.REFUSE,
         signatures=SimulatedSignatures(ME),
     )
-    consents = mandate(term, candidate, OTHER, RIVAL)
+    consents = quorum_proof(term, candidate, OTHER, RIVAL)
     raft.step(VoteRequest(candidate, ME, Term(term), Index(99), Term(term), consents))
     ready = raft.ready()
     answers = () if ready is None or ready.persist is None else ready.persist.messages
