@@ -32,7 +32,6 @@ from twinledger.execution.execute import execute
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Execution, Ordered, Parent
 from twinledger.execution.work import work_of
-from twinledger.ledger.access import Effect, Permission, PolicyPath, Rule, Subject
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.governance_operations import ChangeRules
 from twinledger.ledger.key_proof import prove_key
@@ -45,6 +44,7 @@ from twinledger.ledger.transaction import Signer, parse, sign
 from twinledger.storage.chain.records import STATE_PREFIX
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REBUILD_CHAIN
+from twinledger.twins.access_rules import Effect, Permission, PolicyPath, Rule, Subject
 from twinledger.twins.policy import Policy, policy_key
 from twinledger.v1.operation_pb2 import Operation
 

@@ -19,7 +19,7 @@ from twinledger.consensus import (
 )
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member, Node, NodeCertificate, load_consortium
-from twinledger.consortium.node_changes import endorse_witness
+from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.execution.execute import block_transactions, execute, genesis_block
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Execution, Ordered, Parent

@@ -45,12 +45,12 @@ from twinledger.credentials.node_keys import NodeKeys
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry, node_keys_folder
-from twinledger.ledger.access import Permission
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.roles import Role
 from twinledger.node.ordering.proposer import FORWARD_BYTES
 from twinledger.node.peers.consensus_wire import encode
+from twinledger.twins.access_rules import Permission
 from twinledger.v1 import ledger_service_pb2 as ledger_pb
 from twinledger.v1 import peer_service_pb2 as peer_pb
 from twinledger.v1 import twin_service_pb2 as twin_pb

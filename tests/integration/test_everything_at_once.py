@@ -29,9 +29,9 @@ from twinledger.credentials.channels import open_channel
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.ledger.access import Permission
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.roles import Role
+from twinledger.twins.access_rules import Permission
 from twinledger.v1 import ledger_service_pb2 as ledger_pb
 from twinledger.v1 import twin_service_pb2 as twin_pb
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub

@@ -11,11 +11,11 @@ import pytest
 
 from tests.integration.single_node import SingleNode, code_of
 from tests.unit.ledger.wire import admit, create, put_rule, relate, set_, update
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import ledger_service_pb2, twin_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.operation_pb2 import Operation

@@ -14,8 +14,8 @@ from twinledger.client.operations import put_rule, rule
 from twinledger.devnet.layout import Layout, NodeEntry, profile_path
 from twinledger.devnet.process import NodeProcess
 from twinledger.devnet.status import NodeView, agreed_leader, view_nodes
-from twinledger.ledger.access import Permission
 from twinledger.proofs.verify import verify
+from twinledger.twins.access_rules import Permission
 
 WITHIN_S: Final = 240
 """By then a busy machine has done what an idle one does at once. Nothing waits for this to pass."""

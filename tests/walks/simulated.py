@@ -48,7 +48,6 @@ from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.rules import default_quorum
 from twinledger.devnet import creation
-from twinledger.ledger.access import Permission
 from twinledger.ledger.errors import LedgerError
 from twinledger.maintenance import certificate_rotation as key_rotation
 from twinledger.maintenance import signing_key_rotation
@@ -64,6 +63,7 @@ from twinledger.node.running import Node
 from twinledger.proofs import verify
 from twinledger.proofs.checking import trust
 from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.twins.access_rules import Permission
 
 FOUNDERS: Final = 4
 NEWCOMERS_MAX: Final = 2

@@ -75,10 +75,10 @@ if TYPE_CHECKING:
     from twinledger.client.wire import PropertyValue, Value
     from twinledger.credentials.identity import Identity
     from twinledger.credentials.profile import Profile, TrustedNode
-    from twinledger.ledger.access import Effect, Permission
     from twinledger.ledger.canonical import Timestamp
     from twinledger.ledger.errors import Code, LedgerError
     from twinledger.ledger.operations import Role, Section
+    from twinledger.twins.access_rules import Effect, Permission
 
 __all__ = [
     "AccessDecision",
@@ -172,7 +172,7 @@ _HOMES: Final = {
     "twinledger.client.twins": "Direction",
     "twinledger.client.wire": "PropertyValue Value",
     "twinledger.client.sending.window": "Outcome",
-    "twinledger.ledger.access": "Effect Permission",
+    "twinledger.twins.access_rules": "Effect Permission",
     "twinledger.ledger.canonical": "Timestamp",
     "twinledger.ledger.errors": "Code LedgerError",
     "twinledger.ledger.operations": "Role Section",

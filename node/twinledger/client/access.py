@@ -10,7 +10,7 @@ from twinledger.client.reading.reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import Receipt
 from twinledger.credentials.identity import Identity
-from twinledger.ledger.access import Effect, Permission
+from twinledger.twins.access_rules import Effect, Permission
 
 
 class Access:

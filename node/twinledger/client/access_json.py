@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from twinledger.client import operations as build
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2
 
 Fields = dict[str, Any]

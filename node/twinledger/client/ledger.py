@@ -26,7 +26,7 @@ from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import Outcome
 from twinledger.client.twins import Twins
 from twinledger.consensus import NodeId
-from twinledger.consortium.node_changes import endorse_witness
+from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile

@@ -10,7 +10,6 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.client.wire import Value, checked, microseconds, to_message
 from twinledger.ledger import governance_operations, json_form
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.governance_operations import (
     AdmitMember,
     ChangeProtocol,
@@ -19,6 +18,7 @@ from twinledger.ledger.governance_operations import (
     RemoveMember,
 )
 from twinledger.ledger.operations import Role, Section
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2, governance_pb2, operation_pb2
 
 Operation: TypeAlias = operation_pb2.Operation

@@ -31,7 +31,7 @@ from twinledger.ledger.state import StateDraft, StateView, split_leaf
 from twinledger.ledger.transaction import Signer
 
 if TYPE_CHECKING:  # what acts are identities
-    from twinledger.consortium.acting import Acting
+    from twinledger.consortium.operations.kind import Acting
 
 _PREFIX = "identity/"
 

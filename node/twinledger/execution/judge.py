@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from twinledger.consortium.acting import Acting
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.operations import CONSORTIUM_OPERATIONS
+from twinledger.consortium.operations.kind import Acting
 from twinledger.execution.checks import check_chain, check_signers, check_time
 from twinledger.execution.faults import OwnState
 from twinledger.execution.overlay import Overlay
@@ -18,7 +18,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import NOT_CONSUMED, Event, Outcome, Receipt, Refusal
 from twinledger.ledger.transaction import Transaction, TransactionId
 from twinledger.twins.change import Place
-from twinledger.twins.operations import TWIN_OPERATIONS
+from twinledger.twins.operations.lifecycle import TWIN_OPERATIONS
 
 
 class BlockJudge:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from twinledger.ledger import access, names
-from twinledger.ledger.access import Effect, PolicyPath, Rule, SignOff, Subject
+from twinledger.ledger import names
 from twinledger.ledger.limits import MOST_PATH_DEPTH, Limits
 from twinledger.ledger.names import MemberName, TwinId
+from twinledger.twins import access_rules as access
+from twinledger.twins.access_rules import Effect, PolicyPath, Rule, SignOff, Subject
 from twinledger.v1 import operation_pb2
 
 

@@ -23,7 +23,10 @@ from functools import lru_cache
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.access import (
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import MemberName
+from twinledger.ledger.roles import Role
+from twinledger.twins.access_rules import (
     WHOLE_TWIN,
     Effect,
     Permission,
@@ -33,9 +36,6 @@ from twinledger.ledger.access import (
     in_force,
     subjects_of,
 )
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName
-from twinledger.ledger.roles import Role
 from twinledger.twins.policy import NO_POLICY, Policy
 
 KEEPERS = frozenset({Role.ADMIN, Role.OPERATOR})

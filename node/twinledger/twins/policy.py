@@ -6,7 +6,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.ledger.access import (
+from twinledger.ledger.canonical import MapForm
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import StateDraft, StateView, split_leaf
+from twinledger.twins.access_rules import (
     Effect,
     Permission,
     PolicyPath,
@@ -15,10 +19,6 @@ from twinledger.ledger.access import (
     Subject,
     upwards,
 )
-from twinledger.ledger.canonical import MapForm
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import StateDraft, StateView, split_leaf
 
 RULE_BYTES: Final = 192
 """Of a policy's leaf, for each rule that it may have. Each change writes all of it."""

@@ -22,7 +22,7 @@ from twinledger.client.reading import agreement, verified_reads
 from twinledger.client.reading.agreement import agreed
 from twinledger.client.records.governance import Governed, read_proposals
 from twinledger.consensus import NodeId
-from twinledger.consortium.node_changes import endorse_witness
+from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.consortium.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.errors import Code, LedgerError
 

@@ -6,7 +6,6 @@ import pytest
 
 from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
 from twinledger.client.operation_json import operation_from_json, operation_to_json
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.governance_operations import (
     AdmitMember,
     ChangeProtocol,
@@ -15,6 +14,7 @@ from twinledger.ledger.governance_operations import (
     RemoveMember,
 )
 from twinledger.ledger.names import MemberName
+from twinledger.twins.access_rules import Effect, Permission
 
 EVERY_KIND = [
     operations.create_twin(

@@ -7,14 +7,14 @@ from typing import Any, Self
 
 from tests.unit.execution.chain import START_US, member, node, signer
 from twinledger.consensus import Configuration
-from twinledger.consortium.acting import Acting
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.governed import CONFIGURATION_KEY, agreed_nodes, with_votes
 from twinledger.consortium.identities import endorse_admin, find_identity
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member, load_consortium
-from twinledger.consortium.node_changes import endorse_witness
 from twinledger.consortium.operations import CONSORTIUM_OPERATIONS
+from twinledger.consortium.operations.kind import Acting
+from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import Proposal, find_proposal
 from twinledger.consortium.protocol import load_protocol

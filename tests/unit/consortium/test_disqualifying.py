@@ -7,8 +7,8 @@ from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import NodeId
-from twinledger.consortium.disqualifying import PREFIX, Conviction, convictions
 from twinledger.consortium.members import Consortium
+from twinledger.consortium.operations.evidence import PREFIX, Conviction, convictions
 from twinledger.consortium.plan import Quorums
 from twinledger.consortium.rules import Rules
 from twinledger.consortium.witnesses import witness_set

@@ -15,7 +15,7 @@ from tests.unit.consortium.governed import World
 from tests.unit.execution.chain import signer
 from twinledger.consensus import NodeId
 from twinledger.consortium.identities import endorse_admin
-from twinledger.consortium.node_changes import endorse_witness
+from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import WitnessSet, eligible_keys, witness_set
 from twinledger.ledger.governance_operations import UpdateNode

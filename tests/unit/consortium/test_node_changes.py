@@ -12,8 +12,8 @@ from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consensus.changes import leave_joint
 from twinledger.consortium.governed import agreed_nodes
-from twinledger.consortium.node_changes import endorse_witness
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import eligible_keys, witness_set
 from twinledger.ledger.errors import Code

@@ -44,7 +44,7 @@ from twinledger.consortium.files.signed_file import SignatureLine, SignedFile, s
 from twinledger.consortium.governed import agreed_nodes, load_configuration
 from twinledger.consortium.identities import IdentityRecord, endorse_admin, find_identity
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.node_changes import endorse_witness
+from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import Proposal, Status, count, find_proposal
 from twinledger.consortium.protocol import load_protocol
@@ -54,7 +54,6 @@ from twinledger.consortium.recovery.opening import configuration_of
 from twinledger.consortium.recovery.statement import StatedHead
 from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger import domains
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.governance_operations import KeyEndorsement
@@ -63,6 +62,7 @@ from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import IdentityName, MemberName, member_of
 from twinledger.ledger.operations import Role
 from twinledger.ledger.transaction import Signer, assemble, author_names, signature
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import governance_pb2
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody

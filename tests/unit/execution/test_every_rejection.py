@@ -45,7 +45,6 @@ from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import count, find_proposal
 from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.rules import ADMINS_MAX, DEFAULT_RULES
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.catalogue import REJECTIONS
 from twinledger.ledger.errors import Code
 from twinledger.ledger.governance_operations import (
@@ -61,9 +60,10 @@ from twinledger.ledger.operations import CreateTwin, Role
 from twinledger.ledger.receipt import Event
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.transaction import Signer, assemble, sign
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.change import Place
-from twinledger.twins.operations import TWIN_OPERATIONS
-from twinledger.twins.operations import create as create_twin
+from twinledger.twins.operations.lifecycle import TWIN_OPERATIONS
+from twinledger.twins.operations.lifecycle import create as create_twin
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.transaction_pb2 import SignedTransaction
 

@@ -14,11 +14,11 @@ from tests.unit.execution.chain import Chain, Judged, MemoryState, identities, j
 from tests.unit.execution.hostile import Hostile, copied, founded
 from tests.unit.ledger.wire import create
 from twinledger.consensus import EntryKind
-from twinledger.consortium.disqualifying import Conviction
 from twinledger.consortium.distinct import common_fault
 from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
+from twinledger.consortium.operations.evidence import Conviction
 from twinledger.consortium.proposals import Proposal, proposal_count
 from twinledger.consortium.protocol import Protocol
 from twinledger.consortium.recovery.opening import read_recovery

@@ -50,7 +50,6 @@ from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import count, find_proposal
 from twinledger.consortium.protocol import load_protocol
 from twinledger.execution.checks import check_signers
-from twinledger.ledger.access import Permission
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.governance_operations import AdmitMember, Change, RemoveMember
 from twinledger.ledger.limits import DEFAULT_LIMITS
@@ -59,7 +58,8 @@ from twinledger.ledger.operations import CreateTwin, RetireTwin, Role
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.transaction import Signer, Transaction, assemble, parse, sign
-from twinledger.twins.operations import TWIN_OPERATIONS
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.operations.lifecycle import TWIN_OPERATIONS
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.transaction_pb2 import SignedTransaction
 

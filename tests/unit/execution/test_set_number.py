@@ -4,7 +4,7 @@ from tests.unit.execution.chain import MAKER, UTILITY, Chain
 from twinledger.client import operations as governance
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.node_changes import endorse_witness
+from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.transaction import Signer

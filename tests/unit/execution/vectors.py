@@ -21,11 +21,10 @@ from tests.unit.ledger.wire import create, increment, put_rule, put_sign_off, re
 from tests.unit.twins.pages import TwinPages
 from twinledger.consensus import EntryKind, Index, Term
 from twinledger.consensus.types import entry_hash
-from twinledger.consortium.disqualifying import PREFIX
+from twinledger.consortium.operations.evidence import PREFIX
 from twinledger.consortium.rules import default_quorum
 from twinledger.consortium.witnesses import Witness, WitnessSet, certify, witness_set
 from twinledger.execution.results import Execution
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.canonical import CanonicalValue, Timestamp, decode, encode
 from twinledger.ledger.governance_operations import SubmitEvidence
 from twinledger.ledger.header import header_hash
@@ -49,6 +48,7 @@ from twinledger.storage.chain.records import (
 )
 from twinledger.storage.snapshots.format import Manifest, chunk_hash, encode_chunks, kind_of
 from twinledger.storage.snapshots.set_certificates import encode_certificates
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.reading import load_twin
 
 VALUES: list[CanonicalValue] = [

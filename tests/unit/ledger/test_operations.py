@@ -31,7 +31,6 @@ from twinledger.client.operations import (
     vote,
     withdraw,
 )
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.access_operations import PutAccessRule
 from twinledger.ledger.errors import Code
 from twinledger.ledger.governance_operations import AdmitMember, ChangeRules, RemoveMember
@@ -53,6 +52,7 @@ from twinledger.ledger.operations import (
     UpdateTwin,
     read_operation,
 )
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2, governance_pb2
 from twinledger.v1 import operation_pb2 as wire
 from twinledger.v1.value_pb2 import Value

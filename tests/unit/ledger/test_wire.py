@@ -24,12 +24,12 @@ from tests.unit.ledger.wire import (
     set_,
     update,
 )
-from twinledger.ledger.access import Permission
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.operations import Role
 from twinledger.ledger.transaction import assemble, sign, signature
 from twinledger.ledger.wire import read_message
+from twinledger.twins.access_rules import Permission
 from twinledger.v1.block_pb2 import BlockBody
 from twinledger.v1.read_token_pb2 import ReadToken, ReadTokenBody
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody

@@ -12,10 +12,10 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.access import Effect, Permission, PolicyPath, Rule, SignOff, Subject
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.roles import Role
 from twinledger.twins.access import Access, Ground, signed_enough
+from twinledger.twins.access_rules import Effect, Permission, PolicyPath, Rule, SignOff, Subject
 from twinledger.twins.policy import Policy
 
 OWNER = MemberName("owner")

@@ -17,11 +17,11 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.policy import load_policy, policy_key
 from twinledger.twins.reading import load_twin
 from twinledger.v1.operation_pb2 import SECTION_DESIRED

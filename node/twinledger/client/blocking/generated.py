@@ -34,9 +34,9 @@ from twinledger.client.wire import Value
 from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
-from twinledger.ledger.access import Effect, Permission
 from twinledger.ledger.governance_operations import KeyEndorsement
 from twinledger.ledger.operations import Role
+from twinledger.twins.access_rules import Effect, Permission
 
 
 class SyncTwins:

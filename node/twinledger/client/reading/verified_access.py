@@ -17,10 +17,10 @@ from twinledger.client.records.access import (
 )
 from twinledger.consortium import identities, members
 from twinledger.ledger import names
-from twinledger.ledger.access import Permission, Rule, read_path
-from twinledger.ledger.access import SignOff as LedgerSignOff
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.access import READ_ALL, Access
+from twinledger.twins.access_rules import Permission, Rule, read_path
+from twinledger.twins.access_rules import SignOff as LedgerSignOff
 from twinledger.twins.policy import NO_POLICY, Policy, policy_key
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import twin_key

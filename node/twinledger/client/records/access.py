@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from twinledger.client import operations
-from twinledger.ledger.access import Effect, Permission
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2, twin_service_pb2
 
 

@@ -5,10 +5,10 @@ from typing import Any, Final, cast
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
-from twinledger.ledger.access import WHOLE_TWIN, Permission, Rule, SignOff, read_path
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.services.visibility import Sight
 from twinledger.twins.access import Access, Ground
+from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
 from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 

@@ -14,7 +14,6 @@ from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.consortium.proposals import COUNT_KEY
 from twinledger.consortium.protocol import PROTOCOL_KEY
 from twinledger.ledger import names
-from twinledger.ledger.access import WHOLE_TWIN
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import End, StateProof
@@ -22,6 +21,7 @@ from twinledger.node.services.updates import updates_of
 from twinledger.node.services.visibility import Sight
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import PropertyClaim, StateClaim
+from twinledger.twins.access_rules import WHOLE_TWIN
 from twinledger.twins.policy import POLICIES
 from twinledger.twins.state_keys import TWINS
 from twinledger.v1 import twin_service_pb2 as pb

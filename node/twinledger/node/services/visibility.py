@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from typing import Self
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.access import RELATIONSHIPS, WHOLE_TWIN, Permission, subjects_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.access import READ_ALL, Access
+from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, subjects_of
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import Property, Relationship, Twin

@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import Any
 
 from twinledger.ledger import names
-from twinledger.ledger.access import RELATIONSHIPS
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
@@ -29,6 +28,7 @@ from twinledger.proofs.claims import (
     TwinClaim,
     TwinProof,
 )
+from twinledger.twins.access_rules import RELATIONSHIPS
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf

@@ -16,7 +16,7 @@ from twinledger.ledger.operations import CreateTwin
 from twinledger.ledger.receipt import Event
 from twinledger.node.ordering.applier import Applier
 from twinledger.node.ordering.preparation import Preparation
-from twinledger.twins.operations import TWIN_OPERATIONS
+from twinledger.twins.operations.lifecycle import TWIN_OPERATIONS
 
 
 def failing(*_: object) -> Event:

@@ -23,7 +23,6 @@ from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import Certificate, certify, witness_set
 from twinledger.execution.results import Execution
-from twinledger.ledger.access import Permission
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
@@ -42,6 +41,7 @@ from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
 from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.twins.access_rules import Permission
 from twinledger.v1 import ledger_service_pb2 as pb
 
 DEVICE, OTHER = signer("maker/sensor"), signer("maker/other")

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from twinledger.consortium.acting import Acting
 from twinledger.consortium.governed import check_settled, leave
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
+from twinledger.consortium.operations.kind import Acting
 from twinledger.consortium.own_changes import count_own_change
 from twinledger.consortium.plan import Plan, ground_of, percent_of, plan
 from twinledger.consortium.proposals import (

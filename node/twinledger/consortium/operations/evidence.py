@@ -15,9 +15,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from twinledger.consortium.acting import Acting
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import Node, witness_name
+from twinledger.consortium.operations.kind import Acting
 from twinledger.consortium.storing import check_quorum, store
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from twinledger.ledger.access import RELATIONSHIPS, WHOLE_TWIN, Permission
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
@@ -16,9 +15,10 @@ from twinledger.ledger.state import StateDraft
 from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.twins import state_keys
 from twinledger.twins.access import require_keeper
+from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission
 from twinledger.twins.change import Place, check_version, store_update
 from twinledger.twins.guard import guard
-from twinledger.twins.policy_operations import POLICY_OPERATIONS
+from twinledger.twins.operations.policy import POLICY_OPERATIONS
 from twinledger.twins.properties import apply_changes
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
 from twinledger.twins.records import Twin, encode_relationship, relationship_origin

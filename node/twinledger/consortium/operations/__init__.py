@@ -9,8 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, TypeAlias
 
-from twinledger.consortium import disqualifying, governance, identities, node_changes
-from twinledger.consortium.acting import Acting
+from twinledger.consortium import identities
+from twinledger.consortium.operations import evidence as disqualifying
+from twinledger.consortium.operations import governance
+from twinledger.consortium.operations import nodes as node_changes
+from twinledger.consortium.operations.kind import Acting
 from twinledger.ledger import governance_operations, operations
 from twinledger.ledger.receipt import Event
 from twinledger.ledger.state import StateDraft

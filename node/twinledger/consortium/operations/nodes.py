@@ -6,11 +6,11 @@ from dataclasses import replace
 from hashlib import sha256
 
 from twinledger.consensus import NodeId
-from twinledger.consortium.acting import Acting
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.governed import leave
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import CERTIFICATES_MAX, Node, NodeCertificate, witness_name
+from twinledger.consortium.operations.kind import Acting
 from twinledger.consortium.own_changes import count_own_change
 from twinledger.consortium.storing import (
     bury_keys,

@@ -10,7 +10,6 @@ from dataclasses import replace
 from typing import Any
 
 from twinledger.consortium.members import load_consortium
-from twinledger.ledger.access import WHOLE_TWIN, Permission, PolicyPath
 from twinledger.ledger.access_operations import (
     DeleteAccessRule,
     DeleteSignOff,
@@ -23,6 +22,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins.access import Access, require_keeper, require_signed
+from twinledger.twins.access_rules import WHOLE_TWIN, Permission, PolicyPath
 from twinledger.twins.change import Place, check_version, store_update
 from twinledger.twins.guard import guard
 from twinledger.twins.policy import RULE_BYTES, Policy, store_policy
