@@ -22,6 +22,7 @@ from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, m
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, rotate_key, update_node, vote
 from twinledger.consensus import EntryKind
+from twinledger.consortium.changes import ChangeRules
 from twinledger.consortium.identities import endorse_admin
 from twinledger.consortium.members import Admin, Member, load_consortium
 from twinledger.consortium.plan import ground_of
@@ -31,16 +32,16 @@ from twinledger.consortium.rules import ADMINS_MAX, MEMBERS_MAX
 from twinledger.execution.execute import execute
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Execution, Ordered, Parent
+from twinledger.execution.transaction import parse
 from twinledger.execution.work import work_of
 from twinledger.ledger.block import encode_body
-from twinledger.ledger.governance_operations import ChangeRules
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer, parse, sign
+from twinledger.ledger.transaction import Signer, sign
 from twinledger.storage.chain.records import STATE_PREFIX
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REBUILD_CHAIN

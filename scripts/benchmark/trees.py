@@ -25,8 +25,7 @@ from twinledger.execution.overlay import Overlay
 from twinledger.execution.results import Execution
 from twinledger.execution.trees import update_trees
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.names import IdentityName, MemberName, TwinId
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import IdentityName, MemberName, Section, TwinId
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.ledger.trees.state_tree import TreeUpdate

@@ -28,8 +28,7 @@ from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.status import view_nodes
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.heads.checkpoint import origin_of
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import Section, TwinId
 from twinledger.storage.chain.records import STATE_PREFIX
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.heads.mark import HeadMark

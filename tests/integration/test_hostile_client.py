@@ -12,13 +12,13 @@ from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.operations import Operation, bring_node, propose, vote
+from twinledger.consortium.changes import RemoveMember
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.governance_operations import RemoveMember
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 
 KEY = SigningKey.generate()
 

@@ -8,8 +8,8 @@ from typing import Any
 from tests.integration.commands import answer
 from twinledger.client import connect
 from twinledger.client.operations import propose
+from twinledger.consortium.changes import ChangeRules
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.governance_operations import ChangeRules
 
 
 def test_members_vote_and_replace_a_lost_node_while_nothing_can_be_certified(

@@ -24,7 +24,7 @@ from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.status import view_nodes
 from twinledger.ledger.heads.note import SignedNote
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 
 SETTINGS = SLOW_TICKS | {"heads": {"sign_again_s": 0.5}}
 

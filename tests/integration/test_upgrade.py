@@ -13,10 +13,10 @@ import pytest
 from tests.integration.accounts import Accounts, check_node, load, same_head
 from tests.integration.membership import WITHIN_S, Membership
 from twinledger.client import Ledger, connect
+from twinledger.consortium.changes import ChangeProtocol
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.ledger.governance_operations import ChangeProtocol
 from twinledger.storage.folder.data_folder import DataFolder
 
 CALLS = 4

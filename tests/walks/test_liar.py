@@ -25,7 +25,7 @@ from twinledger.consensus.messages import (
     ReadResponse,
     StaleTerm,
 )
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Expired, Submission

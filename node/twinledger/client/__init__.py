@@ -77,7 +77,8 @@ if TYPE_CHECKING:
     from twinledger.credentials.profile import Profile, TrustedNode
     from twinledger.ledger.canonical import Timestamp
     from twinledger.ledger.errors import Code, LedgerError
-    from twinledger.ledger.operations import Role, Section
+    from twinledger.ledger.names import Section
+    from twinledger.ledger.roles import Role
     from twinledger.twins.access_rules import Effect, Permission
 
 __all__ = [
@@ -175,7 +176,8 @@ _HOMES: Final = {
     "twinledger.twins.access_rules": "Effect Permission",
     "twinledger.ledger.canonical": "Timestamp",
     "twinledger.ledger.errors": "Code LedgerError",
-    "twinledger.ledger.operations": "Role Section",
+    "twinledger.ledger.names": "Section",
+    "twinledger.ledger.roles": "Role",
 }
 """Where each name is defined; one of `__all__` that is not here is a module of this package."""
 

@@ -13,7 +13,7 @@ from twinledger.client.records.receipts import Receipt
 from twinledger.consortium.identities import endorse_admin
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.v1 import consortium_service_pb2
 
 _PAGE_SIZE = 500

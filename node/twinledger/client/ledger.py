@@ -31,7 +31,7 @@ from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import KeyEndorsement
+from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.v1 import ledger_service_pb2, operator_service_pb2
 
 WINDOW: Final = 1024

@@ -22,7 +22,8 @@ from twinledger.client.message_json import fill_from_json, message_to_json
 from twinledger.client.operations import Change, Operation
 from twinledger.client.wire import from_message
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.operations import Role, Section
+from twinledger.ledger.names import Section
+from twinledger.ledger.roles import Role
 from twinledger.v1 import operation_pb2
 
 Fields = dict[str, Any]

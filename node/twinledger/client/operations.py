@@ -9,15 +9,12 @@ from datetime import datetime
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.wire import Value, checked, microseconds, to_message
-from twinledger.ledger import governance_operations, json_form
-from twinledger.ledger.governance_operations import (
-    AdmitMember,
-    ChangeProtocol,
-    ChangeRules,
-    KeyEndorsement,
-    RemoveMember,
-)
-from twinledger.ledger.operations import Role, Section
+from twinledger.consortium.changes import AdmitMember, ChangeProtocol, ChangeRules, RemoveMember
+from twinledger.consortium.changes import Change as ProposedChange
+from twinledger.ledger import json_form
+from twinledger.ledger.heads.endorsement import KeyEndorsement
+from twinledger.ledger.names import Section
+from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2, governance_pb2, operation_pb2
 
@@ -332,7 +329,7 @@ def rotate_key(
 
 
 @checked
-def propose(ground: bytes, change: governance_operations.Change) -> Operation:
+def propose(ground: bytes, change: ProposedChange) -> Operation:
     """Proposes a change on the ground that its plan was made on, and approves it."""
     message = governance_pb2.Propose(ground=ground)
     match change:

@@ -9,8 +9,8 @@ has to show a certificate of its own record.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
-from twinledger.consortium.files.strict_json import doubled
 from twinledger.consortium.members import Member
 from twinledger.ledger import names
 
@@ -26,3 +26,13 @@ def common_fault(members: Sequence[Member]) -> str:
     signing = [key for node in nodes for key in (node.witness_key, node.log_key)]
     key = doubled([*admins, *signing])
     return "" if key is None else f"the key {key.hex()} stands there twice"
+
+
+def doubled(found: Sequence[Any]) -> Any:
+    """The first of the values that stands there twice; None when all are distinct."""
+    seen: set[Any] = set()
+    for item in found:
+        if item in seen:
+            return item
+        seen.add(item)
+    return None

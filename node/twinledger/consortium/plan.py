@@ -11,6 +11,13 @@ from dataclasses import asdict, dataclass, replace
 
 from twinledger.consensus import NodeId
 from twinledger.consensus.quorum import majority
+from twinledger.consortium.changes import (
+    AdmitMember,
+    Change,
+    ChangeProtocol,
+    ChangeRules,
+    RemoveMember,
+)
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
@@ -25,13 +32,6 @@ from twinledger.consortium.storing import check_certified_without, check_distinc
 from twinledger.ledger import domains, names
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import (
-    AdmitMember,
-    Change,
-    ChangeProtocol,
-    ChangeRules,
-    RemoveMember,
-)
 from twinledger.ledger.limits import RANGES, limits_fault
 
 

@@ -6,17 +6,17 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from twinledger.consortium.plan import change_value, plan_hash
-from twinledger.ledger import names
-from twinledger.ledger.canonical import CanonicalValue, Timestamp, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import (
+from twinledger.consortium.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
     ChangeRules,
     RemoveMember,
 )
+from twinledger.consortium.plan import change_value, plan_hash
+from twinledger.ledger import names
+from twinledger.ledger.canonical import CanonicalValue, Timestamp, encode
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.state import StateDraft, StateView, decode_leaf
 

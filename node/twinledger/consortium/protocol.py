@@ -10,9 +10,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final
 
+from twinledger.consortium.changes import ChangeProtocol
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import ChangeProtocol
 from twinledger.ledger.state import StateView, split_leaf
 
 PROTOCOL_KEY: Final = b"protocol"

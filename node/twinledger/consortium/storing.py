@@ -18,8 +18,7 @@ from twinledger.consortium.nodes import check_certificate_size, check_node_keys
 from twinledger.consortium.rules import certificate_quorum
 from twinledger.ledger.canonical import MapForm, encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import KeyEndorsement
-from twinledger.ledger.heads.endorsement import Endorsement
+from twinledger.ledger.heads.endorsement import Endorsement, KeyEndorsement
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateDraft, StateView, split_leaf
 

@@ -7,10 +7,11 @@ what execution will let through.
 from __future__ import annotations
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.state import StateView
-from twinledger.ledger.transaction import Author, Transaction
+from twinledger.ledger.transaction import Author
 
 
 def check_chain(transaction: Transaction, chain_id: bytes) -> None:

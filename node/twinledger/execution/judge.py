@@ -5,20 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.operations import CONSORTIUM_OPERATIONS
-from twinledger.consortium.operations.kind import Acting
+from twinledger.consortium.operations.kind import Context
 from twinledger.execution.checks import check_chain, check_signers, check_time
 from twinledger.execution.faults import OwnState
 from twinledger.execution.overlay import Overlay
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Consumed, Fault, Update
+from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import NOT_CONSUMED, Event, Outcome, Receipt, Refusal
-from twinledger.ledger.transaction import Transaction, TransactionId
-from twinledger.twins.change import Place
-from twinledger.twins.operations.lifecycle import TWIN_OPERATIONS
+from twinledger.ledger.transaction import TransactionId
 
 
 class BlockJudge:
@@ -96,27 +94,22 @@ class BlockJudge:
     ) -> None:
         """Does the operations in order, and adds the event of each."""
         authors_may_differ = False
-        for operation_index, operation in enumerate(transaction.operations):
+        for operation_index, (kind, operation) in enumerate(transaction.operations):
             if authors_may_differ:
                 authors = check_signers(transaction, draft, self._time_us)
-            of_consortium = CONSORTIUM_OPERATIONS.get(type(operation))
-            # It may revoke an author or remove its member, which no operation on a twin can.
-            authors_may_differ = of_consortium is not None
-            if of_consortium is not None:
-                acting = Acting(authors, self._time_us, self._height, self._chain_id)
-                events.append(of_consortium(draft, operation, acting))
-                continue
-            place = Place(
-                transaction.id,
-                authors,
-                self._time_us,
-                self._height,
-                index,
-                operation_index,
-                transaction.salt,
+            context = Context(
+                chain_id=self._chain_id,
+                limits=self._limits,
+                height=self._height,
+                time_us=self._time_us,
+                transaction_id=transaction.id,
+                salt=transaction.salt,
+                authors=authors,
+                transaction_index=index,
+                operation_index=operation_index,
             )
-            of_twins = TWIN_OPERATIONS[type(operation)]
-            events.append(of_twins(draft, operation, place, self._limits))
+            events.append(kind.apply(draft, operation, context))
+            authors_may_differ = kind.may_end_keys
 
     def _not_consumed(self, index: int, transaction_id: bytes, error: LedgerError) -> Receipt:
         self._refused(index, transaction_id, error, None)

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 from twinledger.execution.checks import check_chain
 from twinledger.execution.faults import attempt
+from twinledger.execution.transaction import Transaction, check_signatures, parse
 from twinledger.execution.work import work_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.transaction import Transaction, check_signatures, parse
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,88 +11,23 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from twinledger.ledger.access_operations import (
-    DeleteAccessRule,
-    DeleteSignOff,
-    PutAccessRule,
-    PutSignOff,
-    TransferTwin,
-)
-from twinledger.ledger.governance_operations import (
-    BringNode,
-    Propose,
-    ReplaceNode,
-    SubmitEvidence,
-    UpdateNode,
-    Vote,
-    Withdraw,
-)
+from twinledger.execution.transaction import Transaction
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.operations import (
-    AdmitIdentity,
-    CreateTwin,
-    Operation,
-    Relate,
-    RetireTwin,
-    RevokeIdentity,
-    RotateKey,
-    Unrelate,
-    UpdateTwin,
-)
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Transaction
 
 _TRANSACTION: Final = 40
 _AUTHOR: Final = 10
 """Of each author, once and for each operation: any of them may be the one who may do it."""
-_CHANGE: Final = 10
-_LEVEL: Final = 5
-"""Of each author and each path that a rule about a change may stand at (``access.upwards``)."""
-_ADMIN_KEY: Final = 3_000
-"""Of another admin's key: it stands in the consortium's record."""
-_OPERATIONS: Final[dict[type[Operation], int]] = {
-    CreateTwin: 40,
-    UpdateTwin: 105,
-    Relate: 170,
-    Unrelate: 170,
-    RetireTwin: 120,
-    PutAccessRule: 320,
-    DeleteAccessRule: 320,
-    PutSignOff: 320,
-    DeleteSignOff: 320,
-    TransferTwin: 200,
-    AdmitIdentity: 40,
-    RevokeIdentity: 3_000,
-    RotateKey: 400,
-    Propose: 4_700,
-    Vote: 8_000,
-    Withdraw: 300,
-    UpdateNode: 3_500,
-    ReplaceNode: 7_000,
-    BringNode: 7_000,
-    SubmitEvidence: 3_500,
-}
 
 
 def work_of(transaction: Transaction) -> int:
     """The most that executing a transaction costs."""
     authors = len(transaction.authors)
     work = _TRANSACTION + _AUTHOR * authors * (1 + len(transaction.operations))
-    for operation in transaction.operations:
-        work += _OPERATIONS[type(operation)]
-        if isinstance(operation, UpdateTwin | CreateTwin):
-            for change in operation.changes:
-                levels = change.path.count("/") + 3  # with the section and the whole twin
-                work += _CHANGE + _LEVEL * levels * authors
-        elif _brings_admin_key(operation):
-            work += _ADMIN_KEY
+    for kind, operation in transaction.operations:
+        work += kind.work
+        if kind.extra_work is not None:
+            work += kind.extra_work(operation, authors)
     return work
-
-
-def _brings_admin_key(operation: Operation) -> bool:
-    if isinstance(operation, AdmitIdentity):
-        return operation.role is Role.ADMIN
-    return isinstance(operation, RotateKey) and operation.endorsement is not None
 
 
 def count_within_size(transactions: Iterable[bytes], limits: Limits) -> int:

@@ -7,6 +7,7 @@ accepts and another refuses would fork the state.
 from __future__ import annotations
 
 import re
+from enum import StrEnum
 from typing import NewType
 
 from twinledger.ledger.errors import Code, LedgerError
@@ -34,6 +35,13 @@ _MAX_PORT = 65_535
 
 _SHOWN = 40
 _PLAIN = frozenset(range(0x20, 0x7F)) - frozenset(b"'\\")
+
+
+class Section(StrEnum):
+    """The two sides of a twin."""
+
+    REPORTED = "reported"
+    DESIRED = "desired"
 
 
 def twin_id(text: str) -> TwinId:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import PropertyPath, RelationshipName, TwinId
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.state import SortedState, StateView
 from twinledger.twins import state_keys
 from twinledger.twins.records import Property, Relationship, Twin

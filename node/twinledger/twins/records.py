@@ -15,9 +15,9 @@ from twinledger.ledger.names import (
     MemberName,
     PropertyPath,
     RelationshipName,
+    Section,
     TwinId,
 )
-from twinledger.ledger.operations import Section
 from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf, take_out_of_leaf
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree_page import Branch

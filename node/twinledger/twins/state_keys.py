@@ -9,8 +9,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from twinledger.ledger.names import RelationshipName, TwinId
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import RelationshipName, Section, TwinId
 from twinledger.twins.tree import RELATIONSHIPS
 
 TWINS = b"twin/"

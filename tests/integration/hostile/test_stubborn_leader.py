@@ -10,9 +10,9 @@ from tests.integration.accounts import WITHIN_S, one_leader
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, vote
+from twinledger.consortium.changes import RemoveMember
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
-from twinledger.ledger.governance_operations import RemoveMember
 from twinledger.ledger.names import MemberName
 
 STUBBORN = (str(Path(__file__).parents[1] / "stubborn_leader_node.py"),)

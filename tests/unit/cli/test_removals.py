@@ -10,10 +10,10 @@ from tests.unit.consortium.governed import World
 from tests.unit.ledger.refusals import refused
 from twinledger.cli.consortium import changes
 from twinledger.client import Identity
+from twinledger.consortium.changes import RemoveMember
 from twinledger.consortium.plan import plan
 from twinledger.consortium.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import RemoveMember
 from twinledger.ledger.names import MemberName
 
 

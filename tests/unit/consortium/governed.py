@@ -7,33 +7,32 @@ from typing import Any, Self
 
 from tests.unit.execution.chain import START_US, member, node, signer
 from twinledger.consensus import Configuration
+from twinledger.consortium.changes import AdmitMember, Change, RemoveMember
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.governed import CONFIGURATION_KEY, agreed_nodes, with_votes
 from twinledger.consortium.identities import endorse_admin, find_identity
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member, load_consortium
-from twinledger.consortium.operations import CONSORTIUM_OPERATIONS
-from twinledger.consortium.operations.kind import Acting
-from twinledger.consortium.operations.nodes import endorse_witness
+from twinledger.consortium.operations.governance import Propose, Vote
+from twinledger.consortium.operations.identities import AdmitIdentity, RotateKey
+from twinledger.consortium.operations.kind import Context
+from twinledger.consortium.operations.nodes import (
+    BringNode,
+    ReplaceNode,
+    UpdateNode,
+    endorse_witness,
+)
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import Proposal, find_proposal
 from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.rules import DEFAULT_RULES, Rules
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.governance_operations import (
-    AdmitMember,
-    Change,
-    KeyEndorsement,
-    Propose,
-    RemoveMember,
-    ReplaceNode,
-    UpdateNode,
-    Vote,
-)
+from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.operations import AdmitIdentity, RotateKey
 from twinledger.ledger.receipt import Event
+from twinledger.ledger.transaction import TransactionId
+from twinledger.twins.operations.registry import KINDS
 
 DAY_US = 86_400_000_000
 
@@ -125,9 +124,14 @@ class World:
         if isinstance(operation, endorsable) and operation.endorsement is None:
             operation = replace(operation, endorsement=self.endorsement(name, operation))
         before = dict(self.leaves)
-        acting = Acting((author,), self.time_us, self.height, self.chain_id)
+        limits, unused = load_consortium(self).limits, TransactionId(bytes(32))
+        context = Context(
+            self.chain_id, limits, self.height, self.time_us, unused, bytes(16), (author,), 0, 0
+        )
+        kind_name = "ReplaceNode" if isinstance(operation, BringNode) else type(operation).__name__
+        (kind,) = [kind for kind in KINDS.values() if kind.message.__name__ == kind_name]
         try:
-            return CONSORTIUM_OPERATIONS[type(operation)](self, operation, acting)
+            return kind.apply(self, operation, context)
         except LedgerError:
             self.leaves = before  # execution drops the draft of what failed
             raise

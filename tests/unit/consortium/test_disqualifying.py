@@ -7,21 +7,19 @@ from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import NodeId
+from twinledger.consortium.changes import ChangeRules
+from twinledger.consortium.convictions import PREFIX, Conviction, convictions
 from twinledger.consortium.members import Consortium
-from twinledger.consortium.operations.evidence import PREFIX, Conviction, convictions
+from twinledger.consortium.operations.evidence import SubmitEvidence
+from twinledger.consortium.operations.identities import AdmitIdentity
+from twinledger.consortium.operations.nodes import ReplaceNode, UpdateNode
 from twinledger.consortium.plan import Quorums
 from twinledger.consortium.rules import Rules
 from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger.errors import Code
-from twinledger.ledger.governance_operations import (
-    ChangeRules,
-    ReplaceNode,
-    SubmitEvidence,
-    UpdateNode,
-)
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import IdentityName
-from twinledger.ledger.operations import AdmitIdentity, Role
+from twinledger.ledger.roles import Role
 
 NEW_KEY = signer("another").key.public_key
 

@@ -15,10 +15,10 @@ from tests.unit.consortium.governed import World
 from tests.unit.execution.chain import signer
 from twinledger.consensus import NodeId
 from twinledger.consortium.identities import endorse_admin
-from twinledger.consortium.operations.nodes import endorse_witness
+from twinledger.consortium.operations.identities import AdmitIdentity, RevokeIdentity, RotateKey
+from twinledger.consortium.operations.nodes import UpdateNode, endorse_witness
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import WitnessSet, eligible_keys, witness_set
-from twinledger.ledger.governance_operations import UpdateNode
 from twinledger.ledger.heads.checkpoint import origin_of
 from twinledger.ledger.heads.endorsement import (
     MAX_ENDORSEMENTS,
@@ -27,7 +27,7 @@ from twinledger.ledger.heads.endorsement import (
     later_part,
 )
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.operations import AdmitIdentity, RevokeIdentity, Role, RotateKey
+from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 
 MEMBER, NODE = MemberName("a"), NodeId("a-1")

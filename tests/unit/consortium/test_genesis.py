@@ -16,7 +16,7 @@ from twinledger.consortium.files.genesis import Genesis, build, chain_id
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 
 GOOD = json.loads(two_members().body)
 OTHER_KEY = signer("other").key.public_key.hex()

@@ -10,8 +10,8 @@ from twinledger.consortium.members import Admin, load_consortium
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.operations import Role
 from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.roles import Role
 
 GATEWAY = signer("utility/gateway")
 GATEWAY_KEY = GATEWAY.key.public_key

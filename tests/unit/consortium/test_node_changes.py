@@ -11,23 +11,24 @@ from tests.unit.execution.chain import START_US, signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consensus.changes import leave_joint
+from twinledger.consortium.changes import AdmitMember
 from twinledger.consortium.governed import agreed_nodes
 from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.consortium.operations.nodes import endorse_witness
+from twinledger.consortium.operations.evidence import SubmitEvidence
+from twinledger.consortium.operations.governance import Propose
+from twinledger.consortium.operations.identities import AdmitIdentity, RotateKey
+from twinledger.consortium.operations.nodes import (
+    BringNode,
+    ReplaceNode,
+    UpdateNode,
+    endorse_witness,
+)
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import eligible_keys, witness_set
 from twinledger.ledger.errors import Code
-from twinledger.ledger.governance_operations import (
-    AdmitMember,
-    BringNode,
-    KeyEndorsement,
-    Propose,
-    ReplaceNode,
-    SubmitEvidence,
-    UpdateNode,
-)
+from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import IdentityName
-from twinledger.ledger.operations import AdmitIdentity, Role, RotateKey
+from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 
 OLD = b"certificate of a-1"

@@ -16,8 +16,8 @@ from twinledger.consortium.governed import (
     next_step,
     successors,
 )
+from twinledger.consortium.operations.nodes import ReplaceNode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import ReplaceNode
 
 
 class Running:

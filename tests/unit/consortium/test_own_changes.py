@@ -6,7 +6,7 @@ from tests.unit.execution.chain import MAKER, SECOND_US, START_US, UTILITY, Chai
 from tests.unit.ledger.wire import admit, revoke
 from twinledger.client.operations import update_node
 from twinledger.consortium.own_changes import CHANGES_A_DAY
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.v1.operation_pb2 import Operation
 
 DAY_US = 86_400 * SECOND_US

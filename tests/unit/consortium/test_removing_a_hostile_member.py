@@ -10,21 +10,17 @@ from tests.unit.execution.chain import MAKER, Chain, key_proof, member, signer
 from tests.unit.ledger.refusals import refused
 from twinledger.client.operations import rotate_key, update_node
 from twinledger.consensus import NodeId
+from twinledger.consortium.changes import ChangeRules
+from twinledger.consortium.operations.governance import Propose, Vote, Withdraw
+from twinledger.consortium.operations.identities import AdmitIdentity
+from twinledger.consortium.operations.nodes import ReplaceNode, UpdateNode
 from twinledger.consortium.own_changes import CHANGES_A_DAY
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import (
-    ChangeRules,
-    KeyEndorsement,
-    Propose,
-    ReplaceNode,
-    UpdateNode,
-    Vote,
-    Withdraw,
-)
+from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import IdentityName
-from twinledger.ledger.operations import AdmitIdentity, Role
+from twinledger.ledger.roles import Role
 
 STRICTEST = Rules(**{name: most for name, (_, most) in RULE_RANGES.items()})
 LIFETIMES = ChangeRules((("proposal_lifetime_us", 86_400_000_000),))

@@ -1,8 +1,10 @@
 """A chain in memory: a genesis of two members, blocks executed one on another."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
+
+import pytest
 
 from twinledger.client.operations import admit_identity
 from twinledger.consensus import Configuration, EntryKind, NodeId
@@ -28,11 +30,12 @@ from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.operations import Role
 from twinledger.ledger.receipt import Event, Receipt
+from twinledger.ledger.roles import Role
 from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import Signer, TransactionId, sign
 from twinledger.ledger.trees.state_tree_page import Page, PageKey
+from twinledger.twins.operations.registry import KINDS
 from twinledger.v1.operation_pb2 import Operation
 
 START_US = 1_795_305_600_000_000
@@ -164,6 +167,13 @@ def judged(execution: Execution) -> list[Judged]:
         outcome = "BLOCK_FULL" if no_room else refusal.code if refusal else str(receipt.outcome)
         found.append(Judged(receipt, outcome, refusal.failed_operation if refusal else None))
     return found
+
+
+def replace_effect(
+    monkeypatch: pytest.MonkeyPatch, field: str, apply: Callable[..., Event]
+) -> None:
+    """Gives a kind of operation another effect until the test ends."""
+    monkeypatch.setitem(KINDS, field, replace(KINDS[field], apply=apply))
 
 
 class Chain:

@@ -56,11 +56,11 @@ from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger import domains
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import KeyEndorsement
+from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import IdentityName, MemberName, member_of
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer, assemble, author_names, signature
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import governance_pb2

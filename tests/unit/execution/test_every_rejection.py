@@ -9,7 +9,16 @@ import pytest
 
 from tests.unit.consortium.governed import join_of
 from tests.unit.consortium.liars import evidence_against
-from tests.unit.execution.chain import MAKER, SECOND_US, START_US, UTILITY, Chain, key_proof, signer
+from tests.unit.execution.chain import (
+    MAKER,
+    SECOND_US,
+    START_US,
+    UTILITY,
+    Chain,
+    key_proof,
+    replace_effect,
+    signer,
+)
 from tests.unit.ledger.test_operations import BAD as BAD_OPERATIONS
 from tests.unit.ledger.test_transaction import BAD as BAD_TRANSACTIONS
 from tests.unit.ledger.wire import (
@@ -39,7 +48,15 @@ from twinledger.client.operations import (
     withdraw,
 )
 from twinledger.consensus import Configuration, NodeId
+from twinledger.consortium.changes import (
+    AdmitMember,
+    Change,
+    ChangeProtocol,
+    ChangeRules,
+    RemoveMember,
+)
 from twinledger.consortium.members import load_consortium
+from twinledger.consortium.operations.kind import Context
 from twinledger.consortium.own_changes import CHANGES_A_DAY
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import count, find_proposal
@@ -47,22 +64,14 @@ from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.rules import ADMINS_MAX, DEFAULT_RULES
 from twinledger.ledger.catalogue import REJECTIONS
 from twinledger.ledger.errors import Code
-from twinledger.ledger.governance_operations import (
-    AdmitMember,
-    Change,
-    ChangeProtocol,
-    ChangeRules,
-    RemoveMember,
-)
-from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import MemberName
-from twinledger.ledger.operations import CreateTwin, Role
 from twinledger.ledger.receipt import Event
+from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.transaction import Signer, assemble, sign
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.change import Place
-from twinledger.twins.operations.lifecycle import TWIN_OPERATIONS
+from twinledger.twins.operations.lifecycle import CreateTwin
 from twinledger.twins.operations.lifecycle import create as create_twin
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.transaction_pb2 import SignedTransaction
@@ -260,16 +269,16 @@ def executed(code: Code) -> bool:
     return code in OPERATIONS or code in GOVERNANCE
 
 
-def unforeseen(state: StateDraft, operation: CreateTwin, place: Place, limits: Limits) -> Event:
+def unforeseen(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     """No content is known that raises anything else than a rejection."""
     if operation.twin_id == "unforeseen":
         raise ZeroDivisionError
-    return create_twin(state, operation, place, limits)
+    return create_twin(state, operation, context)
 
 
 @pytest.fixture
 def chain(monkeypatch: pytest.MonkeyPatch) -> Chain:
-    monkeypatch.setitem(TWIN_OPERATIONS, CreateTwin, unforeseen)
+    replace_effect(monkeypatch, "create_twin", unforeseen)
     chain = Chain(LIMITS)
     former = signer("utility/former").key.public_key
     made = chain.submit(

@@ -26,8 +26,8 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.operations import Role
 from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import transaction_id
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, PageKey

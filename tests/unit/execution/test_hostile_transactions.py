@@ -14,11 +14,11 @@ from tests.unit.execution.chain import Chain, Judged, MemoryState, identities, j
 from tests.unit.execution.hostile import Hostile, copied, founded
 from tests.unit.ledger.wire import create
 from twinledger.consensus import EntryKind
+from twinledger.consortium.convictions import Conviction
 from twinledger.consortium.distinct import common_fault
 from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
-from twinledger.consortium.operations.evidence import Conviction
 from twinledger.consortium.proposals import Proposal, proposal_count
 from twinledger.consortium.protocol import Protocol
 from twinledger.consortium.recovery.opening import read_recovery
@@ -26,7 +26,7 @@ from twinledger.consortium.storing import check_quorum, decode_endorsement, find
 from twinledger.consortium.witnesses import eligible_keys, witness_set
 from twinledger.execution.overlay import Overlay
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.ledger.state import decode_leaf
 from twinledger.twins.policy import Policy
 from twinledger.twins.reading import properties, relationships, twins

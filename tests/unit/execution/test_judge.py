@@ -19,6 +19,7 @@ from tests.unit.execution.chain import (
     key_proof,
     member,
     node,
+    replace_effect,
     signer,
 )
 from tests.unit.ledger.refusals import refused
@@ -44,22 +45,22 @@ from twinledger.client.operations import (
     vote,
     withdraw,
 )
+from twinledger.consortium.changes import AdmitMember, Change, RemoveMember
 from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.consortium.members import Admin, load_consortium
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import count, find_proposal
 from twinledger.consortium.protocol import load_protocol
 from twinledger.execution.checks import check_signers
+from twinledger.execution.transaction import Transaction, parse
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import AdmitMember, Change, RemoveMember
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.operations import CreateTwin, RetireTwin, Role
 from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
-from twinledger.ledger.transaction import Signer, Transaction, assemble, parse, sign
+from twinledger.ledger.transaction import Signer, assemble, sign
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.operations.lifecycle import TWIN_OPERATIONS
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
@@ -406,7 +407,7 @@ def test_a_failure_to_read_the_state_counts_also_when_an_operation_hides_it(
             state.get(b"anything")
         return Event(EventKind.TWIN_CREATED, "a", 1)
 
-    monkeypatch.setitem(TWIN_OPERATIONS, CreateTwin, hiding)
+    replace_effect(monkeypatch, "create_twin", hiding)
     with pytest.raises(RuntimeError, match="closed"):
         chain.submit(create("a"))
 
@@ -428,7 +429,7 @@ UNFORESEEN = [
 def test_whatever_else_an_operation_raises_is_one_rejection_and_reported(
     chain: Chain, monkeypatch: pytest.MonkeyPatch, raised: Exception
 ):
-    monkeypatch.setitem(TWIN_OPERATIONS, RetireTwin, raising(raised))
+    replace_effect(monkeypatch, "retire_twin", raising(raised))
     state = dict(chain.state.leaves)
     receipt = chain.submit(create("a"), retire("a"))
     assert (receipt.outcome, receipt.failed_operation) == ("EXECUTION_FAULT", 1)
@@ -439,7 +440,7 @@ def test_whatever_else_an_operation_raises_is_one_rejection_and_reported(
 
 
 def test_too_little_memory_is_this_nodes_own_fault(chain: Chain, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setitem(TWIN_OPERATIONS, CreateTwin, raising(MemoryError()))
+    replace_effect(monkeypatch, "create_twin", raising(MemoryError()))
     with pytest.raises(MemoryError):
         chain.submit(create("a"))
 

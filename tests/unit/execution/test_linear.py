@@ -24,7 +24,7 @@ from tests.unit.ledger.wire import (
 )
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission, upwards
 from twinledger.twins.policy import Policy
 from twinledger.v1.operation_pb2 import Operation

@@ -7,9 +7,10 @@ from tests.unit.ledger.test_transaction import BAD
 from tests.unit.ledger.wire import create
 from twinledger.execution import prepare as module
 from twinledger.execution.prepare import prepare
+from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.transaction import assemble, parse, sign
+from twinledger.ledger.transaction import assemble, sign
 
 CHAIN = bytes(32)
 RAW = sign(CHAIN, [UTILITY], [create("a")], START_US, bytes(16))

@@ -45,7 +45,7 @@ from twinledger.consortium.proposals import count as proposal_count
 from twinledger.execution.execute import genesis_block
 from twinledger.execution.results import Execution
 from twinledger.ledger.block import BlockBody, encode_body
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.v1.governance_pb2 import Propose, UpdateNode
 from twinledger.v1.operation_pb2 import Operation
 

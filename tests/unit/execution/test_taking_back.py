@@ -9,8 +9,10 @@ import pytest
 from tests.unit.execution.chain import START_US, Chain, member, signer
 from twinledger.client import operations
 from twinledger.client.sending.ledger_time import LIFETIME_US
+from twinledger.consortium.changes import AdmitMember, Change, ChangeRules
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import load_consortium
+from twinledger.consortium.operations.kind import JOIN_FILE_BYTES_MAX
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import count, find_proposal
 from twinledger.consortium.protocol import load_protocol
@@ -20,13 +22,7 @@ from twinledger.consortium.rules import (
     RULE_RANGES,
     Rules,
 )
-from twinledger.ledger.governance_operations import (
-    JOIN_FILE_BYTES_MAX,
-    AdmitMember,
-    Change,
-    ChangeRules,
-    KeyEndorsement,
-)
+from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.keys import SIGNATURE_SIZE
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits
 

@@ -1,9 +1,7 @@
 """What a block has room for: number, bytes and work of its transactions."""
 
-import re
 from dataclasses import replace
 from pathlib import Path
-from typing import get_args
 
 import pytest
 
@@ -11,12 +9,12 @@ from tests.unit.execution.chain import MAKER, UTILITY, Chain
 from tests.unit.ledger.wire import admit, create, set_, update
 from twinledger.execution import work
 from twinledger.execution.prepare import prepare
+from twinledger.execution.transaction import parse
 from twinledger.execution.work import work_of
 from twinledger.ledger.errors import Code
-from twinledger.ledger.governance_operations import BringNode, ReplaceNode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits
-from twinledger.ledger.operations import Operation, Role
-from twinledger.ledger.transaction import parse
+from twinledger.ledger.roles import Role
+from twinledger.twins.operations.registry import KINDS
 
 CREATES_A_TWIN = work_of(parse(Chain().sign(create("a")), DEFAULT_LIMITS))
 BYTES = len(Chain().sign(create("a")))
@@ -73,20 +71,16 @@ def test_a_transaction_that_no_block_has_room_for_is_refused():
         assert (error.code if error else None) == code
 
 
-def test_every_operation_has_a_weight_and_fits_the_smallest_budget():
-    assert set(work._OPERATIONS) == set(get_args(Operation))
+def test_every_operation_fits_the_smallest_budget():
     authors = RANGES["max_authors"][1] * work._AUTHOR
-    dearest = max(work._OPERATIONS.values()) + work._TRANSACTION + authors
+    dearest = max(kind.work for kind in KINDS.values()) + work._TRANSACTION + authors
     assert dearest <= RANGES["max_block_work"][0]
 
 
 def test_the_page_of_formats_has_every_weight():
     page = Path("docs/formats/README.md").read_text(encoding="utf-8")
-    for operation, weight in work._OPERATIONS.items():
-        name = re.sub("(?<!^)([A-Z])", r"_\1", operation.__name__).lower()
-        if operation is not BringNode:  # on the wire a replacement of nothing
-            assert f"| `{name}` | {weight:,} |\n" in page
-    assert work._OPERATIONS[BringNode] == work._OPERATIONS[ReplaceNode]
+    for name, kind in KINDS.items():
+        assert f"| `{name}` | {kind.work:,} |\n" in page
 
 
 def test_work_is_what_the_page_of_formats_says():

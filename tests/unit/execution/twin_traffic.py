@@ -9,7 +9,7 @@ from tests.unit.execution.chain import MAKER, SECOND_US, Chain, identities, sign
 from tests.unit.execution.hostile import Hostile, ground, voting
 from tests.unit.ledger.wire import admit, create
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.ledger.values import to_wire
 from twinledger.v1 import governance_pb2
 from twinledger.v1.operation_pb2 import Operation

@@ -21,12 +21,13 @@ from tests.unit.ledger.wire import create, increment, put_rule, put_sign_off, re
 from tests.unit.twins.pages import TwinPages
 from twinledger.consensus import EntryKind, Index, Term
 from twinledger.consensus.types import entry_hash
-from twinledger.consortium.operations.evidence import PREFIX
+from twinledger.consortium.convictions import PREFIX
+from twinledger.consortium.operations.evidence import SubmitEvidence
 from twinledger.consortium.rules import default_quorum
 from twinledger.consortium.witnesses import Witness, WitnessSet, certify, witness_set
 from twinledger.execution.results import Execution
+from twinledger.execution.transaction import parse
 from twinledger.ledger.canonical import CanonicalValue, Timestamp, decode, encode
-from twinledger.ledger.governance_operations import SubmitEvidence
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import cosign, log_line
@@ -35,7 +36,7 @@ from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.read_token import ReadToken, make_token
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.transaction import parse, sign
+from twinledger.ledger.transaction import sign
 from twinledger.ledger.trees.history_proof import encode_way
 from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
 from twinledger.ledger.trees.merkle import tree_hash

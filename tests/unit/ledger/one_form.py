@@ -12,9 +12,9 @@ from collections.abc import Callable
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 
 from tests.unit.ledger.mutations import FIXED64, SIZED, VARINT, varint
+from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.transaction import parse
 
 NUMBERS: dict[int, Callable[[int], bool]] = {
     FieldDescriptor.TYPE_BOOL: lambda number: number < 2,

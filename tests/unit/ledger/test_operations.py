@@ -31,28 +31,31 @@ from twinledger.client.operations import (
     vote,
     withdraw,
 )
-from twinledger.ledger.access_operations import PutAccessRule
+from twinledger.consortium.changes import AdmitMember, ChangeRules, RemoveMember
+from twinledger.consortium.operations.identities import AdmitIdentity, RevokeIdentity
 from twinledger.ledger.errors import Code
-from twinledger.ledger.governance_operations import AdmitMember, ChangeRules, RemoveMember
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.names import IdentityName, MemberName, PropertyPath, RelationshipName, TwinId
-from twinledger.ledger.operations import (
-    AdmitIdentity,
+from twinledger.ledger.names import (
+    IdentityName,
+    MemberName,
+    PropertyPath,
+    RelationshipName,
+    Section,
+    TwinId,
+)
+from twinledger.ledger.roles import Role
+from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.operations.lifecycle import (
     Change,
     ChangeKind,
     CreateTwin,
-    Operation,
-    Relate,
     RetireTwin,
-    RevokeIdentity,
-    Role,
-    Section,
-    Unrelate,
     UpdateTwin,
-    read_operation,
 )
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.operations.policy import PutAccessRule
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.operations.relationships import Relate, Unrelate
 from twinledger.v1 import access_pb2, governance_pb2
 from twinledger.v1 import operation_pb2 as wire
 from twinledger.v1.value_pb2 import Value
@@ -67,7 +70,7 @@ def change(kind: ChangeKind, value: int | None, section: Section = Section.REPOR
     return Change(LEVEL, section, kind, value)
 
 
-GOOD: dict[str, tuple[wire.Operation, Operation]] = {
+GOOD: dict[str, tuple[wire.Operation, object]] = {
     "create": (
         create("pump-7", set_("level", 1), model="dtmi:x;1"),
         CreateTwin(PUMP, "dtmi:x;1", (change(ChangeKind.SET, 1),), None),
@@ -110,8 +113,8 @@ GOOD: dict[str, tuple[wire.Operation, Operation]] = {
 
 
 @pytest.mark.parametrize(("message", "operation"), GOOD.values(), ids=GOOD)
-def test_a_good_operation_is_read(message: wire.Operation, operation: Operation):
-    assert read_operation(message, DEFAULT_LIMITS) == operation
+def test_a_good_operation_is_read(message: wire.Operation, operation: object):
+    assert read_operation(message, DEFAULT_LIMITS).value == operation
 
 
 def with_role(role: int) -> wire.Operation:
@@ -248,7 +251,7 @@ BAD: dict[str, tuple[wire.Operation, Code]] = {
     ["", "reported", "reported/a/b", "desired/x", "relationship", "relationship/x/y:1"],
 )
 def test_a_rule_may_stand_at_every_part_of_a_twin(path: str):
-    operation = read_operation(rule_at(path), DEFAULT_LIMITS)
+    operation = read_operation(rule_at(path), DEFAULT_LIMITS).value
     assert isinstance(operation, PutAccessRule)
     assert operation.rule.path == path
 

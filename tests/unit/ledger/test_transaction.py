@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import create, set_, update
+from twinledger.execution.transaction import check_signatures, parse
 from twinledger.ledger import transaction as transactions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
@@ -20,9 +21,7 @@ from twinledger.ledger.transaction import (
     Signer,
     assemble,
     build_body,
-    check_signatures,
     operation_messages,
-    parse,
     sign,
     signature,
 )

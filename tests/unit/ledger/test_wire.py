@@ -26,7 +26,7 @@ from tests.unit.ledger.wire import (
 )
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import assemble, sign, signature
 from twinledger.ledger.wire import read_message
 from twinledger.twins.access_rules import Permission

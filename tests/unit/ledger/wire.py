@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any, cast
 
 from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.ledger.values import to_wire
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2

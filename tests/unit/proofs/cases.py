@@ -6,8 +6,8 @@ from functools import cache
 
 from tests.unit.ledger.wire import create, increment, relate, set_, update
 from tests.unit.proofs.world import World
+from twinledger.execution.transaction import parse
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import parse
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import history_claim, transaction_claim
 from twinledger.proofs.building.reads import (

@@ -10,9 +10,10 @@ from tests.unit.proofs.cases import PUMP, everything, transaction_id, world
 from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict, verdict
 from tests.unit.proofs.world import World
 from twinledger.client.reading.proven_records import transactions_of
+from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import assemble, parse
+from twinledger.ledger.transaction import assemble
 from twinledger.ledger.wire import read_message
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import BlockTrees, transaction_claim

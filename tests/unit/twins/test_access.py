@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
 from tests.unit.ledger.wire import admit, create, relate, retire, set_, unrelate, update
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.v1.operation_pb2 import Operation
 
 OPERATIONS: dict[str, Operation] = {

@@ -14,8 +14,7 @@ from tests.unit.twins.naive import naive_leaves, naive_twin_root
 from tests.unit.twins.pages import TwinPages
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import Section, TwinId
 from twinledger.ledger.trees.state_proof import End, verify_presence
 from twinledger.ledger.trees.state_tree_page import BRANCH_SIZE, EMPTY, EMPTY_PAGE, Branch, PageKey
 from twinledger.twins import state_keys

@@ -27,16 +27,16 @@ from twinledger.client import Ledger, NodeStatus, OperatedNode, Receipt
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.governance import Governed
 from twinledger.consensus import NodeId
-from twinledger.consortium.plan import Plan
-from twinledger.consortium.rules import RULE_RANGES
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import (
+from twinledger.consortium.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
     ChangeRules,
     RemoveMember,
 )
+from twinledger.consortium.plan import Plan
+from twinledger.consortium.rules import RULE_RANGES
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import MemberName
 

@@ -23,7 +23,7 @@ from twinledger.client import (
 )
 from twinledger.client.operation_json import role_named
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 
 _ROLES = [role.name.lower() for role in Role]
 

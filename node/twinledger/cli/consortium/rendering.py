@@ -10,17 +10,13 @@ from twinledger.cli.shell.output import print_fields, print_table, time_text
 from twinledger.client import Receipt
 from twinledger.client.records.governance import Governed
 from twinledger.consensus import NodeId
+from twinledger.consortium.changes import AdmitMember, Change, ChangeProtocol
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.plan import Plan, Quorums, change_value
 from twinledger.consortium.proposals import Proposal, Status
 from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.consortium.rules import default_quorum
-from twinledger.ledger.governance_operations import (
-    AdmitMember,
-    Change,
-    ChangeProtocol,
-)
 
 _SAID: Final = {
     "PROPOSED": (

@@ -23,10 +23,10 @@ from twinledger.cli.shell.rendering import receipt_json
 from twinledger.client import Ledger, Operation, Receipt, operations
 from twinledger.client.records.governance import Governed
 from twinledger.consensus import NodeId
+from twinledger.consortium.changes import RemoveMember
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import Proposal
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import RemoveMember
 
 
 @click.command(cls=ExampledCommand, example="twinledger consortium proposals --devnet D")

@@ -34,8 +34,8 @@ from twinledger.client.wire import Value
 from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
-from twinledger.ledger.governance_operations import KeyEndorsement
-from twinledger.ledger.operations import Role
+from twinledger.ledger.heads.endorsement import KeyEndorsement
+from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
 
 

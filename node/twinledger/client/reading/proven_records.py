@@ -18,8 +18,7 @@ from twinledger.ledger import receipt as ledger_receipt
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import Section, TwinId
 from twinledger.ledger.transaction import operation_messages
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import fits_index
@@ -33,8 +32,9 @@ from twinledger.proofs.claims import (
     TwinClaim,
 )
 from twinledger.twins import records
+from twinledger.twins.operations import registry
 from twinledger.twins.tree import RELATIONSHIPS
-from twinledger.v1 import operation_pb2, twin_service_pb2
+from twinledger.v1 import twin_service_pb2
 
 _HASH_BYTES = 32
 
@@ -211,7 +211,7 @@ class ProvenTransaction:
                     origin=twin_service_pb2.Origin(
                         transaction_id=self.receipt.transaction_id,
                         authors=signed_transactions.authors(split),
-                        observed_at_us=_observed_at_us(operation),
+                        observed_at_us=registry.observed_at_us(operation),
                         block_time_us=self.header.time_us,
                         cursor=twin_service_pb2.Cursor(height=self.header.height, index=index),
                     ),
@@ -260,9 +260,3 @@ def _check_place(shown: TransactionClaim | OutcomeProof, index: int) -> None:
     if not fits_index(index, shown.sides, len(shown.receipt_path) // _HASH_BYTES):
         said = f"its path in the block leads to another place than {index}"
         raise LedgerError(Code.ANSWER_UNPROVEN, said)
-
-
-def _observed_at_us(operation: operation_pb2.Operation) -> int | None:
-    kind = operation.WhichOneof("kind")
-    said = getattr(operation, kind) if kind else None
-    return said.observed_at_us if said is not None and said.HasField("observed_at_us") else None

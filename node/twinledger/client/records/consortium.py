@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from twinledger.client.connection.nodes import Node
 from twinledger.consortium import identities
 from twinledger.credentials.profile import TrustedNode
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.v1 import consortium_service_pb2
 
 

@@ -10,12 +10,12 @@ from typing import Final
 from twinledger.client import wire
 from twinledger.client.connection.nodes import Node
 from twinledger.client.records.consortium import ask_consortium
+from twinledger.consortium.changes import Change
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.plan import Plan, plan
 from twinledger.consortium.proposals import Proposal
 from twinledger.consortium.protocol import GENESIS_PROTOCOL, Protocol
 from twinledger.ledger import names
-from twinledger.ledger.governance_operations import Change
 from twinledger.v1 import consortium_service_pb2
 
 PROPOSALS_MAX: Final = 1_000

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.wire import PropertyValue, from_message
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import Section
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
 

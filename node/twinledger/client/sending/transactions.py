@@ -27,12 +27,11 @@ from twinledger.ledger.transaction import (
     signature,
     transaction_id,
 )
+from twinledger.twins.operations import registry
 
 TRANSACTION_BYTES_MAX: Final = RANGES["max_transaction_bytes"][1]
 """The most that any consortium permits."""
 
-_MAY_END_KEYS: Final = frozenset({"rotate_key", "revoke_identity", "propose", "vote"})
-"""The operations after which a key may count no more: the last two can remove a member."""
 _KEY_ENDED: Final = frozenset({Code.TOKEN_REFUSED, Code.IDENTITY_REVOKED})
 
 
@@ -166,7 +165,7 @@ def sign_transaction(
     named = [_author(author) for author in authors]
     body = build_body(chain_id, named, operations, expires_at_us, os.urandom(SALT_SIZE))
     raw = assemble(body, [signature(body, author.key) for author in authors])
-    may_end_keys = any(each.WhichOneof("kind") in _MAY_END_KEYS for each in operations)
+    may_end_keys = any(registry.may_end_keys(each) for each in operations)
     deliveries = Deliveries(may_end_keys=may_end_keys)
     return SignedTransaction(transaction_id(body), raw, expires_at_us, deliveries)
 

@@ -12,11 +12,11 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from twinledger.consortium.distinct import common_fault
+from twinledger.consortium.distinct import common_fault, doubled
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.files.member_json import member_content, read_member
 from twinledger.consortium.files.signed_file import SignatureLine, SignedFile
-from twinledger.consortium.files.strict_json import StrictJson, doubled
+from twinledger.consortium.files.strict_json import StrictJson
 from twinledger.consortium.governed import CONFIGURATION_KEY, configuration_leaf
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member
@@ -27,7 +27,7 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits, limits_fault
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 
 FORMAT: Final = 1

@@ -6,7 +6,8 @@ import base64
 from typing import Any
 
 from twinledger.consensus import NodeId
-from twinledger.consortium.files.strict_json import StrictJson, doubled
+from twinledger.consortium.distinct import doubled
+from twinledger.consortium.files.strict_json import StrictJson
 from twinledger.consortium.members import Admin, Member
 from twinledger.consortium.nodes import (
     Node,

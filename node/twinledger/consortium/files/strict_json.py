@@ -157,13 +157,3 @@ def base64_bytes(text: bytes) -> bytes | None:
     except (ValueError, binascii.Error):
         return None
     return found if base64.b64encode(found) == text else None
-
-
-def doubled(found: Sequence[Any]) -> Any:
-    """The first of the values that stands there twice; None when all are distinct."""
-    seen: set[Any] = set()
-    for item in found:
-        if item in seen:
-            return item
-        seen.add(item)
-    return None

@@ -3,7 +3,7 @@
 A node that finds evidence only keeps it. What takes a key out of the witness set is a transaction
 that carries the evidence and that every node checks in execution: from the next block on the key
 counts no more. It is the key that goes, not the member: its seat stays, the quorum with it, and by
-its own admin it may register another key (`node_changes.update_node`).
+its own admin it may register another key (`nodes.update_node`).
 
 Who changes its key before anybody submits the evidence has not escaped: what the old key signed
 convicts the new one, unless both signed one history.
@@ -11,58 +11,44 @@ convicts the new one, unless both signed one history.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
+from twinledger.consortium.convictions import PREFIX, Conviction
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import Node, witness_name
-from twinledger.consortium.operations.kind import Acting
+from twinledger.consortium.operations.kind import (
+    Context,
+    OperationKind,
+)
 from twinledger.consortium.storing import check_quorum, store
-from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import SubmitEvidence
 from twinledger.ledger.heads.checkpoint import origin_of
+from twinledger.ledger.heads.evidence import MAX_BYTES as EVIDENCE_BYTES_MAX
 from twinledger.ledger.heads.evidence import Evidence, check_evidence, decode_evidence
+from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event, EventKind
-from twinledger.ledger.state import SortedState, StateDraft, split_leaf
-
-PREFIX: Final = b"evidence/"
-_FORM: Final = MapForm(evidence=bytes, height=int, submitter=str)
+from twinledger.ledger.state import StateDraft
+from twinledger.v1 import governance_pb2
 
 
 @dataclass(frozen=True, slots=True)
-class Conviction:
-    """Evidence that the ledger has executed; it stays for ever.
+class SubmitEvidence:
+    """Convicts a witness key; the evidence is read in execution."""
 
-    Attributes:
-        content: The evidence, canonical bytes.
-        height: The block that disqualified the key.
-        submitter: Who brought it, the transaction's first author.
-    """
-
-    content: bytes
-    height: int
-    submitter: str
-
-    def encode(self) -> bytes:
-        """The canonical leaf."""
-        return _FORM.encode(self.content, self.height, self.submitter)
-
-    @classmethod
-    def decode(cls, raw: bytes) -> Conviction:
-        """Reads the canonical leaf, or raises DATA_DAMAGED."""
-        content, height, submitter = split_leaf(_FORM, raw)
-        return cls(content, height, submitter)
+    evidence: bytes
 
 
-def convictions(state: SortedState) -> Iterator[Conviction]:
-    """All evidence that a state has, in the order of the keys it convicts."""
-    for _, raw in state.scan(PREFIX):
-        yield Conviction.decode(raw)
+def _read_submit_evidence(
+    message: governance_pb2.SubmitEvidence, _limits: Limits
+) -> SubmitEvidence:
+    """Raises EVIDENCE_INVALID."""
+    if not 1 <= len(message.evidence) <= EVIDENCE_BYTES_MAX:
+        raise LedgerError(Code.EVIDENCE_INVALID, f"it has 1 to {EVIDENCE_BYTES_MAX} bytes")
+    return SubmitEvidence(message.evidence)
 
 
-def submit_evidence(state: StateDraft, operation: SubmitEvidence, acting: Acting) -> Event:
+def submit_evidence(state: StateDraft, operation: SubmitEvidence, context: Context) -> Event:
     """Takes a witness key that signed two histories out of the witness set.
 
     A head of the key that it took over from counts as one of its own.
@@ -71,13 +57,13 @@ def submit_evidence(state: StateDraft, operation: SubmitEvidence, acting: Acting
         LedgerError: ACCESS_DENIED, EVIDENCE_INVALID, WITNESS_UNKNOWN, WITNESS_DISQUALIFIED;
             QUORUM_IMPOSSIBLE when too few keys would be left to certify anything.
     """
-    acting.require_operator()
+    context.require_operator()
     consortium = load_consortium(state)
     evidence = _decode(operation.evidence)
     member, node = _witness_of(consortium, evidence)
     if node.disqualified:
         raise LedgerError(Code.WITNESS_DISQUALIFIED, evidence.witness)
-    origin = origin_of(acting.chain_id, consortium.epoch)
+    origin = origin_of(context.chain_id, consortium.epoch)
     check_evidence(operation.evidence, node.witness_key, origin)
     if evidence.previous_key not in (None, node.answers_for):
         detail = "one of its heads is by a key that the accused one does not answer for"
@@ -86,7 +72,7 @@ def submit_evidence(state: StateDraft, operation: SubmitEvidence, acting: Acting
     changed = consortium.with_member(replace(member, nodes=nodes))
     check_quorum(changed)
     store(state, consortium, changed)
-    conviction = Conviction(operation.evidence, acting.height, acting.authors[0].identity)
+    conviction = Conviction(operation.evidence, context.height, context.authors[0].identity)
     state.put(PREFIX + node.witness_key.hex().encode(), conviction.encode())
     return Event(EventKind.WITNESS_DISQUALIFIED, evidence.witness, 0)
 
@@ -108,3 +94,14 @@ def _witness_of(consortium: Consortium, evidence: Evidence) -> tuple[Member, Nod
                     raise LedgerError(Code.EVIDENCE_INVALID, "it names another witness")
                 return member, node
     raise LedgerError(Code.WITNESS_UNKNOWN, evidence.public_key.hex())
+
+
+KINDS: Final = (
+    OperationKind(
+        message=governance_pb2.SubmitEvidence,
+        read=_read_submit_evidence,
+        apply=submit_evidence,
+        work=3_500,
+        may_end_keys=False,
+    ),
+)

@@ -7,29 +7,42 @@ after which it could not pass any more.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from typing import Any, Final
 
+from twinledger.consortium.changes import (
+    AdmitMember,
+    Change,
+    ChangeProtocol,
+    ChangeRules,
+    RemoveMember,
+)
 from twinledger.consortium.governed import check_settled, leave
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
-from twinledger.consortium.operations.kind import Acting
+from twinledger.consortium.operations.kind import (
+    HASH_SIZE,
+    Context,
+    OperationKind,
+    read_join_file,
+)
 from twinledger.consortium.own_changes import count_own_change
 from twinledger.consortium.plan import Plan, ground_of, percent_of, plan
-from twinledger.consortium.proposals import (
-    Proposal,
-    Status,
-    count,
-    find_proposal,
-    store_proposal,
-)
+from twinledger.consortium.proposals import Proposal, Status, count, find_proposal, store_proposal
 from twinledger.consortium.protocol import PROTOCOL_KEY, load_protocol
 from twinledger.consortium.rules import passes
 from twinledger.consortium.storing import bury_member, check_new_member, store
+from twinledger.ledger import names
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import ChangeProtocol, Propose, Vote, Withdraw
-from twinledger.ledger.operations import Role
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
+from twinledger.v1 import governance_pb2
 
 _EVENTS = {
     Status.OPEN: EventKind.VOTED,
@@ -38,7 +51,23 @@ _EVENTS = {
 }
 
 
-def propose(state: StateDraft, operation: Propose, acting: Acting) -> Event:
+@dataclass(frozen=True, slots=True)
+class Propose:
+    """Proposes a change on a ground, and approves it."""
+
+    ground: bytes
+    change: Change
+
+
+def _read_propose(message: governance_pb2.Propose, _limits: Limits) -> Propose:
+    """Raises BAD_PROPOSAL."""
+    kind = message.WhichOneof("change")
+    if kind is None or len(message.ground) != HASH_SIZE:
+        raise _bad_proposal("it needs a change, and a ground of 32 bytes")
+    return Propose(message.ground, _CHANGES[kind](getattr(message, kind)))
+
+
+def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
     """Makes a proposal, and votes for it.
 
     Raises:
@@ -46,25 +75,41 @@ def propose(state: StateDraft, operation: Propose, acting: Acting) -> Event:
             effect raise.
     """
     consortium = load_consortium(state)
-    author, member = acting.voter(consortium)
+    author, member = context.voter(consortium)
     _check_ground(state, consortium, operation.ground)
-    count_own_change(state, member.name, acting.time_us)
+    count_own_change(state, member.name, context.time_us)
     proposal = Proposal(
         number=count(state) + 1,
         change=operation.change,
         ground=operation.ground,
         proposer=author.identity,
-        height=acting.height,
-        expires_at_us=acting.time_us + consortium.rules.proposal_lifetime_us,
+        height=context.height,
+        expires_at_us=context.time_us + consortium.rules.proposal_lifetime_us,
         votes={member.name: True},
     )
-    _check_newcomer(state, _plan(state, proposal, acting))
-    decided = _decide(state, proposal, consortium, acting)
+    _check_newcomer(state, _plan(state, proposal, context))
+    decided = _decide(state, proposal, consortium, context)
     kind = EventKind.PROPOSED if decided is Status.OPEN else _EVENTS[decided]
     return Event(kind, str(proposal.number), 0)
 
 
-def vote(state: StateDraft, operation: Vote, acting: Acting) -> Event:
+@dataclass(frozen=True, slots=True)
+class Vote:
+    """Approves or rejects a proposal, naming the plan that is meant."""
+
+    proposal: int
+    plan: bytes
+    approve: bool
+
+
+def _read_vote(message: governance_pb2.Vote, _limits: Limits) -> Vote:
+    """Raises BAD_PROPOSAL."""
+    if len(message.plan) != HASH_SIZE:
+        raise _bad_proposal("a vote names the plan, 32 bytes")
+    return Vote(_whole(message.proposal), message.plan, message.approve)
+
+
+def vote(state: StateDraft, operation: Vote, context: Context) -> Event:
     """Votes on a proposal for a member.
 
     Raises:
@@ -72,9 +117,9 @@ def vote(state: StateDraft, operation: Vote, acting: Acting) -> Event:
             PLAN_CHANGED, VOTED_TWICE, GROUND_MOVED; for the deciding vote, what `propose` raises.
     """
     consortium = load_consortium(state)
-    _, member = acting.voter(consortium)
+    _, member = context.voter(consortium)
     proposal = _open(state, operation.proposal)
-    if acting.time_us > proposal.expires_at_us:
+    if context.time_us > proposal.expires_at_us:
         raise LedgerError(Code.PROPOSAL_EXPIRED, f"proposal {proposal.number}")
     if operation.plan != proposal.plan:
         raise LedgerError(Code.PLAN_CHANGED, f"proposal {proposal.number}")
@@ -82,21 +127,33 @@ def vote(state: StateDraft, operation: Vote, acting: Acting) -> Event:
         raise LedgerError(Code.VOTED_TWICE, member.name)
     _check_ground(state, consortium, proposal.ground)
     votes = {**proposal.votes, member.name: operation.approve}
-    decided = _decide(state, replace(proposal, votes=votes), consortium, acting)
+    decided = _decide(state, replace(proposal, votes=votes), consortium, context)
     return Event(_EVENTS[decided], str(proposal.number), 0)
 
 
-def withdraw(state: StateDraft, operation: Withdraw, acting: Acting) -> Event:
+@dataclass(frozen=True, slots=True)
+class Withdraw:
+    """Takes a proposal back."""
+
+    proposal: int
+
+
+def _read_withdraw(message: governance_pb2.Withdraw, _limits: Limits) -> Withdraw:
+    """Raises BAD_PROPOSAL."""
+    return Withdraw(_whole(message.proposal))
+
+
+def withdraw(state: StateDraft, operation: Withdraw, context: Context) -> Event:
     """Takes a proposal back.
 
     Raises:
         LedgerError: NOT_A_VOTER, PROPOSAL_NOT_FOUND, PROPOSAL_CLOSED, NOT_THE_PROPOSER.
     """
-    _, member = acting.voter(load_consortium(state))
+    _, member = context.voter(load_consortium(state))
     proposal = _open(state, operation.proposal)
     if proposal.proposing_member != member.name:
         raise LedgerError(Code.NOT_THE_PROPOSER, f"it was {proposal.proposer}")
-    _close(state, proposal, Status.WITHDRAWN, acting)
+    _close(state, proposal, Status.WITHDRAWN, context)
     return Event(EventKind.PROPOSAL_WITHDRAWN, str(proposal.number), 0)
 
 
@@ -114,27 +171,27 @@ def _check_ground(state: StateDraft, consortium: Consortium, ground: bytes) -> N
         raise LedgerError(Code.GROUND_MOVED)
 
 
-def _plan(state: StateDraft, proposal: Proposal, acting: Acting) -> Plan:
-    return plan(load_consortium(state), load_protocol(state), proposal.change, acting.height)
+def _plan(state: StateDraft, proposal: Proposal, context: Context) -> Plan:
+    return plan(load_consortium(state), load_protocol(state), proposal.change, context.height)
 
 
 def _decide(
-    state: StateDraft, proposal: Proposal, consortium: Consortium, acting: Acting
+    state: StateDraft, proposal: Proposal, consortium: Consortium, context: Context
 ) -> Status:
     """Counts the votes; a proposal that passes takes effect, by a plan made only then."""
     percent, members = percent_of(consortium.rules, proposal.change), len(consortium.members)
     against = len(proposal.votes) - proposal.approvals
     if passes(proposal.approvals, members, percent):
-        _take_effect(state, _plan(state, proposal, acting), acting)
-        return _close(state, proposal, Status.PASSED, acting)
+        _take_effect(state, _plan(state, proposal, context), context)
+        return _close(state, proposal, Status.PASSED, context)
     if not passes(members - against, members, percent):
-        return _close(state, proposal, Status.REJECTED, acting)
+        return _close(state, proposal, Status.REJECTED, context)
     store_proposal(state, proposal)
     return Status.OPEN
 
 
-def _close(state: StateDraft, proposal: Proposal, status: Status, acting: Acting) -> Status:
-    store_proposal(state, replace(proposal, status=status, decided_height=acting.height))
+def _close(state: StateDraft, proposal: Proposal, status: Status, context: Context) -> Status:
+    store_proposal(state, replace(proposal, status=status, decided_height=context.height))
     return status
 
 
@@ -144,7 +201,7 @@ def _check_newcomer(state: StateDraft, planned: Plan) -> None:
         check_new_member(state, planned.newcomer)
 
 
-def _take_effect(state: StateDraft, planned: Plan, acting: Acting) -> None:
+def _take_effect(state: StateDraft, planned: Plan, context: Context) -> None:
     _check_newcomer(state, planned)
     before, after = planned.before, planned.after
     if newcomer := planned.newcomer:
@@ -154,9 +211,81 @@ def _take_effect(state: StateDraft, planned: Plan, acting: Acting) -> None:
     if removed := planned.removed:
         check_settled(before)
         after = leave(state, after, removed.name, removed.nodes)
-        bury_member(state, removed, acting.height)
+        bury_member(state, removed, context.height)
     if isinstance(planned.change, ChangeProtocol):
-        changed = load_protocol(state).changed(planned.change, acting.height)
+        changed = load_protocol(state).changed(planned.change, context.height)
         state.put(PROTOCOL_KEY, changed.encode())
     if after != before:
         store(state, before, after)
+
+
+def _read_admit(message: governance_pb2.AdmitMember) -> AdmitMember:
+    return AdmitMember(read_join_file(message.join_file))
+
+
+def _read_remove(message: governance_pb2.RemoveMember) -> RemoveMember:
+    if not names.is_name(message.member):
+        raise _bad_proposal("the member's name is not 1 to 64 of A-Z a-z 0-9 . _ -")
+    return RemoveMember(MemberName(message.member))
+
+
+def _read_rules(message: governance_pb2.ChangeRules) -> ChangeRules:
+    rules, limits = _values(message.rules), _values(message.limits)
+    if not rules and not limits:
+        raise _bad_proposal("it changes no rule and no limit")
+    return ChangeRules(rules, limits)
+
+
+def _values(messages: Iterable[governance_pb2.RuleValue]) -> tuple[tuple[str, int], ...]:
+    values = tuple([(each.name, each.value) for each in messages])
+    if any(one >= other for (one, _), (other, _) in pairwise(values)):
+        raise _bad_proposal("the names of rules or limits are not strictly ascending")
+    return values
+
+
+def _read_protocol(message: governance_pb2.ChangeProtocol) -> ChangeProtocol:
+    return ChangeProtocol(message.version, _whole(message.activation_height))
+
+
+_CHANGES: Final[dict[str, Callable[[Any], Change]]] = {
+    "admit_member": _read_admit,
+    "remove_member": _read_remove,
+    "change_rules": _read_rules,
+    "change_protocol": _read_protocol,
+}
+
+
+def _whole(number: int) -> int:
+    """What the state can hold: its ints are signed, the wire's are not."""
+    if number > INT_MAX:
+        raise _bad_proposal(f"{number} is too large a number")
+    return number
+
+
+def _bad_proposal(detail: str) -> LedgerError:
+    return LedgerError(Code.BAD_PROPOSAL, detail)
+
+
+KINDS: Final = (
+    OperationKind(
+        message=governance_pb2.Propose,
+        read=_read_propose,
+        apply=propose,
+        work=4_700,
+        may_end_keys=True,  # a proposal that passes at once may remove a member
+    ),
+    OperationKind(
+        message=governance_pb2.Vote,
+        read=_read_vote,
+        apply=vote,
+        work=8_000,
+        may_end_keys=True,  # the deciding vote may remove a member
+    ),
+    OperationKind(
+        message=governance_pb2.Withdraw,
+        read=_read_withdraw,
+        apply=withdraw,
+        work=300,
+        may_end_keys=False,
+    ),
+)

@@ -13,9 +13,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from twinledger.consortium.distinct import doubled
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.files.signed_file import SignatureLine, SignedFile
-from twinledger.consortium.files.strict_json import StrictJson, doubled
+from twinledger.consortium.files.strict_json import StrictJson
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
 from twinledger.ledger import domains, names
 from twinledger.ledger.canonical import INT_MAX

@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from twinledger.consensus import NodeId
+from twinledger.consortium.distinct import doubled
 from twinledger.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
-from twinledger.consortium.files.strict_json import StrictJson, doubled
+from twinledger.consortium.files.strict_json import StrictJson
 from twinledger.consortium.members import Member
 from twinledger.ledger import domains, keys
 from twinledger.ledger.canonical import INT_MAX

@@ -23,7 +23,7 @@ from twinledger.demos.water.gateways import (
     owner_of,
 )
 from twinledger.demos.water.network import FEEDS, READING, Day, Element, Network
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 
 MEASURES = "measures"
 """The relationship from a gateway's twin to what it reads."""

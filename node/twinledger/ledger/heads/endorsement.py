@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.ledger import domains, keys
 from twinledger.ledger.canonical import CanonicalValue, decode, encode
@@ -25,6 +25,16 @@ from twinledger.ledger.keys import MessageSigner
 MAX_ENDORSEMENTS: Final = 24
 """In a row: how often a member may change its keys while nothing can be certified. So many fit in a
 line of a note, and such lines of all members in a note."""
+
+
+class KeyEndorsement(NamedTuple):
+    """An admin's signature under another key of its member: a witness's, or an admin's.
+
+    Which keys are meant follows from the operation and the state.
+    """
+
+    admin: str
+    signature: bytes
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,18 +20,14 @@ from twinledger.execution.checks import check_signers, check_time
 from twinledger.execution.execute import executed_transactions
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Execution
+from twinledger.execution.transaction import Transaction
 from twinledger.execution.work import work_of
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.receipt import Receipt, Refusal
 from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import (
-    Transaction,
-    TransactionId,
-    author_names,
-    id_of,
-)
+from twinledger.ledger.transaction import TransactionId, author_names, id_of
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation

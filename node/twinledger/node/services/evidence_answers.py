@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from twinledger.consortium.operations.evidence import convictions
+from twinledger.consortium.convictions import convictions
 from twinledger.ledger.heads.evidence import Evidence, decode_evidence
 from twinledger.ledger.state import SortedState
 from twinledger.v1 import ledger_service_pb2 as pb

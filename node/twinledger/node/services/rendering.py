@@ -7,7 +7,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Member
 from twinledger.execution.execute import executed_transactions
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, Standing, Waiting

@@ -20,7 +20,8 @@ from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import operation_messages
 from twinledger.storage.chain.reader import ChainReader, StoredBlock
 from twinledger.storage.chain.store import ChainStore
-from twinledger.v1 import operation_pb2, transaction_pb2
+from twinledger.twins.operations import registry
+from twinledger.v1 import transaction_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
 _KEPT_BYTES: Final = 8 << 20
@@ -132,13 +133,7 @@ def _read_transaction(
                 operation_index=number,
                 origin=origin,
             )
-            observed_at_us = _observed_at_us(operation)
+            observed_at_us = registry.observed_at_us(operation)
             if observed_at_us is not None:
                 update.origin.observed_at_us = observed_at_us
             yield update
-
-
-def _observed_at_us(operation: operation_pb2.Operation) -> int | None:
-    kind = operation.WhichOneof("kind")
-    said = getattr(operation, kind) if kind else None
-    return said.observed_at_us if said is not None and said.HasField("observed_at_us") else None

@@ -14,11 +14,11 @@ from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.access import READ_ALL, Access
-from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, subjects_of
+from twinledger.twins.access_rules import RELATIONSHIPS, Permission, subjects_of
+from twinledger.twins.operations.registry import disclose
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import Property, Relationship, Twin
-from twinledger.v1 import operation_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
 
@@ -85,8 +85,7 @@ class Sight:
         """Return an update as the caller may read it."""
         if self.whole:
             return update
-        twin_id = TwinId(update.twin_id)
-        shown = self._operation(twin_id, update.operation)
+        shown = disclose(update.operation, self)
         if shown == update.operation:
             return update
         told = pb.TwinUpdate(twin_id=update.twin_id, version=update.version, withheld=True)
@@ -98,44 +97,6 @@ class Sight:
         told.operation_index = update.operation_index
         told.origin.CopyFrom(update.origin)
         return told
-
-    def _operation(
-        self, twin_id: TwinId, operation: operation_pb2.Operation
-    ) -> operation_pb2.Operation | None:
-        """Return what the caller may read of an operation; None when that is nothing."""
-        kind = operation.WhichOneof("kind")
-        if kind in ("create_twin", "update_twin"):
-            return self._changes(twin_id, operation, kind)
-        if kind is None or not self._sees(twin_id, getattr(operation, kind)):
-            return None
-        return operation
-
-    def _changes(
-        self, twin_id: TwinId, operation: operation_pb2.Operation, kind: str
-    ) -> operation_pb2.Operation | None:
-        every = getattr(operation, kind).changes
-        readable = [change for change in every if self.reads(twin_id, _path_of(change))]
-        if len(readable) == len(every):
-            return operation
-        if not readable and kind == "update_twin":
-            return None
-        part = operation_pb2.Operation()
-        part.CopyFrom(operation)
-        changes = getattr(part, kind).changes
-        del changes[:]
-        changes.extend(readable)
-        return part
-
-    def _sees(self, twin_id: TwinId, said: object) -> bool:
-        if isinstance(said, operation_pb2.RetireTwin | operation_pb2.TransferTwin):
-            return True
-        if isinstance(said, operation_pb2.Relate | operation_pb2.Unrelate):
-            return self.relates(twin_id, said.name, said.target_id)
-        about = _about_policy(said)
-        if about is not None:
-            return self.sees_rule(twin_id, *about)
-        # A kind that nobody has thought of here is shown to those who may read the whole twin.
-        return self.reads(twin_id, WHOLE_TWIN)
 
     def sees_rule(self, twin_id: TwinId, path: str, subjects: Iterable[str]) -> bool:
         """Whether the caller may see a rule: it administers the path, or the rule means it."""
@@ -154,25 +115,6 @@ class Sight:
             twin = find_twin(self.state, twin_id)
             self._access[twin_id] = None if twin is None else self.access(twin)
         return self._access[twin_id]
-
-
-def _path_of(change: operation_pb2.PropertyChange) -> str:
-    section = "desired" if change.section == operation_pb2.SECTION_DESIRED else "reported"
-    return f"{section}/{change.path}"
-
-
-def _about_policy(said: object) -> tuple[str, Iterable[str]] | None:
-    """The path of a rule that an operation puts or deletes, and whom it means."""
-    match said:
-        case operation_pb2.PutAccessRule(rule=rule):
-            return rule.path, [rule.subject]
-        case operation_pb2.DeleteAccessRule():
-            return said.path, [said.subject]
-        case operation_pb2.PutSignOff(sign_off=sign_off):
-            return sign_off.path, sign_off.parties
-        case operation_pb2.DeleteSignOff():
-            return said.path, []
-    return None
 
 
 def _means(text: str, who: IdentityRecord) -> bool:

@@ -13,8 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import MOST_PATH_DEPTH
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.operations import Section
+from twinledger.ledger.names import Section, TwinId
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import plural, time_text

@@ -1,47 +1,128 @@
-"""What each operation does to the state. Checks come first, then the change."""
+"""Operations on a twin's life and properties: create, update and retire."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import replace
-from typing import Any
+import math
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import Any, Final, TypeVar
 
+from twinledger.consortium.operations.kind import Context, optional
+from twinledger.ledger import names
+from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.operations import CreateTwin, Relate, RetireTwin, Unrelate, UpdateTwin
+from twinledger.ledger.limits import MOST_PATH_DEPTH, Limits
+from twinledger.ledger.names import PropertyPath, Section, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.trees.state_tree_page import EMPTY
-from twinledger.twins import state_keys
+from twinledger.ledger.values import from_wire
+from twinledger.twins import state_keys, tallies
 from twinledger.twins.access import require_keeper
-from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission
-from twinledger.twins.change import Place, check_version, store_update
-from twinledger.twins.guard import guard
-from twinledger.twins.operations.policy import POLICY_OPERATIONS
-from twinledger.twins.properties import apply_changes
+from twinledger.twins.access_rules import WHOLE_TWIN, Permission
+from twinledger.twins.change import check_version, origin_of_write, store_update
+from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole, guard
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
-from twinledger.twins.records import Twin, encode_relationship, relationship_origin
-from twinledger.twins.tallies import count_relationship, maker_of
+from twinledger.twins.records import (
+    Twin,
+    encode_property,
+    property_number,
+)
+from twinledger.twins.tree import leaf_salt
+from twinledger.v1 import operation_pb2
+
+_WithChanges = TypeVar("_WithChanges", operation_pb2.CreateTwin, operation_pb2.UpdateTwin)
+
+_CHANGE_WORK: Final = 10
+"""The cost of one change of a property."""
+_LEVEL_WORK: Final = 5
+"""The cost, for each author, of each path whose rules apply to a change (``upwards``)."""
+_SECTIONS: dict[int, Section] = {
+    operation_pb2.SECTION_UNSPECIFIED: Section.REPORTED,
+    operation_pb2.SECTION_REPORTED: Section.REPORTED,
+    operation_pb2.SECTION_DESIRED: Section.DESIRED,
+}
 
 
-def create(state: StateDraft, operation: CreateTwin, place: Place, limits: Limits) -> Event:
+class ChangeKind(Enum):
+    """What happens to a property."""
+
+    SET = "set"
+    DELETE = "delete"
+    INCREMENT = "increment"
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One change of one property; the value is None for a deletion."""
+
+    path: PropertyPath
+    section: Section
+    kind: ChangeKind
+    value: CanonicalValue
+
+
+@dataclass(frozen=True, slots=True)
+class CreateTwin:
+    """Creates a twin with its first properties."""
+
+    twin_id: TwinId
+    model: str
+    changes: tuple[Change, ...]
+    observed_at_us: int | None
+
+
+def _read_create(message: operation_pb2.CreateTwin, limits: Limits) -> CreateTwin:
+    twin_id = names.twin_id(message.twin_id)
+    changes = tuple([_read_change(change, limits) for change in message.changes])
+    if any(change.kind is not ChangeKind.SET for change in changes):
+        raise LedgerError(Code.BAD_CHANGE, "a new twin's properties can only be set")
+    model = names.model(message.model)
+    return CreateTwin(twin_id, model, changes, optional(message, "observed_at_us"))
+
+
+def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     """Creates a twin, owned by the first author's member.
 
     Raises:
         LedgerError: ACCESS_DENIED, TWIN_EXISTS, PATH_CONFLICT or TOO_MANY_PROPERTIES.
     """
-    owner = place.first_member
-    require_keeper(place.authors, owner)
+    owner = context.first_member
+    require_keeper(context.authors, owner)
     twin_id = operation.twin_id
     if find_twin(state, twin_id) is not None:
         raise LedgerError(Code.TWIN_EXISTS, twin_id)
     unborn = Twin(twin_id, operation.model, owner, 0, ZERO_HASH, False, None, 0, EMPTY, 0)
-    count = _grown(unborn, operation, state, place, limits)
-    return store_update(state, unborn, place, EventKind.TWIN_CREATED, count)
+    count = _grown(unborn, operation, state, context)
+    return store_update(state, unborn, context, EventKind.TWIN_CREATED, count)
 
 
-def update(state: StateDraft, operation: UpdateTwin, place: Place, limits: Limits) -> Event:
+@dataclass(frozen=True, slots=True)
+class UpdateTwin:
+    """Changes properties of a twin, in order."""
+
+    twin_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+    changes: tuple[Change, ...]
+
+
+def _read_update(message: operation_pb2.UpdateTwin, limits: Limits) -> UpdateTwin:
+    twin_id = names.twin_id(message.twin_id)
+    changes = tuple([_read_change(change, limits) for change in message.changes])
+    if not changes:
+        raise LedgerError(Code.BAD_CHANGE, "an update needs at least one change")
+    return UpdateTwin(
+        twin_id,
+        optional(message, "expected_version"),
+        optional(message, "observed_at_us"),
+        changes,
+    )
+
+
+def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
     """Changes properties of a twin.
 
     Raises:
@@ -51,51 +132,43 @@ def update(state: StateDraft, operation: UpdateTwin, place: Place, limits: Limit
     """
     twin = load_active_twin(state, operation.twin_id)
     paths = [f"{change.section.value}/{change.path}" for change in operation.changes]
-    guard(state, twin, place).require(place.authors, Permission.WRITE, paths)
+    guard(state, twin, context).require(context.authors, Permission.WRITE, paths)
     check_version(twin, operation.expected_version)
-    count = _grown(twin, operation, state, place, limits)
-    return store_update(state, twin, place, EventKind.TWIN_UPDATED, count)
+    count = _grown(twin, operation, state, context)
+    return store_update(state, twin, context, EventKind.TWIN_UPDATED, count)
 
 
-def relate(state: StateDraft, operation: Relate, place: Place, limits: Limits) -> Event:
-    """Adds a relationship.
-
-    Raises:
-        LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, RELATIONSHIP_EXISTS or TOO_MANY_RELATIONSHIPS.
-    """
-    source = load_active_twin(state, operation.source_id)
-    key = _may_relate(state, source, operation, place)
-    load_active_twin(state, operation.target_id)
-    if state.get(key) is not None:
-        raise LedgerError(Code.RELATIONSHIP_EXISTS, _shown(operation))
-    most, maker = limits.max_relationships, place.first_member
-    if count_relationship(state, operation.source_id, operation.target_id, maker, 1) > most:
-        raise LedgerError(Code.TOO_MANY_RELATIONSHIPS, f"at most {most}")
-    salt = place.leaf_salt(state_keys.relationship_leaf_key(operation.name, operation.target_id))
-    state.put(key, encode_relationship(place.origin(operation.observed_at_us).encode(), salt))
-    return store_update(state, source, place, EventKind.RELATED)
+def _disclose_update(
+    message: operation_pb2.UpdateTwin, viewer: Viewer
+) -> operation_pb2.UpdateTwin | None:
+    disclosed = _with_readable_changes(message, viewer)
+    return disclosed if disclosed.changes else None
 
 
-def unrelate(state: StateDraft, operation: Unrelate, place: Place, _limits: Limits) -> Event:
-    """Removes a relationship, also of a retired twin: its target has room for only so many.
+@dataclass(frozen=True, slots=True)
+class RetireTwin:
+    """Ends a twin's life."""
 
-    Raises:
-        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
-            RELATIONSHIP_NOT_FOUND.
-    """
-    source = load_twin(state, operation.source_id)
-    key = _may_relate(state, source, operation, place)
-    raw = state.get(key)
-    if raw is None:
-        raise LedgerError(Code.RELATIONSHIP_NOT_FOUND, _shown(operation))
-    state.delete(key)
-    maker = maker_of(relationship_origin(raw))
-    count_relationship(state, operation.source_id, operation.target_id, maker, -1)
-    return store_update(state, source, place, EventKind.UNRELATED)
+    twin_id: TwinId
+    successor_id: TwinId | None
+    expected_version: int | None
+    observed_at_us: int | None
 
 
-def retire(state: StateDraft, operation: RetireTwin, place: Place, _limits: Limits) -> Event:
+def _read_retire(message: operation_pb2.RetireTwin, _limits: Limits) -> RetireTwin:
+    twin_id = names.twin_id(message.twin_id)
+    successor = names.twin_id(message.successor_id) if message.successor_id else None
+    if successor == twin_id:
+        raise LedgerError(Code.BAD_TWIN_ID, "a twin cannot succeed itself")
+    return RetireTwin(
+        twin_id,
+        successor,
+        optional(message, "expected_version"),
+        optional(message, "observed_at_us"),
+    )
+
+
+def retire(state: StateDraft, operation: RetireTwin, context: Context) -> Event:
     """Ends a twin's life.
 
     Raises:
@@ -103,49 +176,164 @@ def retire(state: StateDraft, operation: RetireTwin, place: Place, _limits: Limi
             VERSION_MISMATCH.
     """
     twin = load_active_twin(state, operation.twin_id)
-    guard(state, twin, place).require(place.authors, Permission.TRANSFER, (WHOLE_TWIN,))
+    guard(state, twin, context).require(context.authors, Permission.TRANSFER, (WHOLE_TWIN,))
     check_version(twin, operation.expected_version)
     if operation.successor_id is not None:
         load_twin(state, operation.successor_id)
     ended = replace(twin, retired=True, successor_id=operation.successor_id)
-    return store_update(state, ended, place, EventKind.TWIN_RETIRED)
+    return store_update(state, ended, context, EventKind.TWIN_RETIRED)
 
 
-def _may_relate(
-    state: StateDraft, source: Twin, operation: Relate | Unrelate, place: Place
-) -> bytes:
-    """Lets pass whoever may relate the source so; the relationship's key."""
-    path = f"{RELATIONSHIPS}/{operation.name}/{operation.target_id}"
-    guard(state, source, place).require(place.authors, Permission.RELATE, (path,))
-    check_version(source, operation.expected_version)
-    return state_keys.relationship_key(source.twin_id, operation.name, operation.target_id)
+def _read_change(message: operation_pb2.PropertyChange, limits: Limits) -> Change:
+    kind = message.WhichOneof("change")
+    path = names.path(message.path, MOST_PATH_DEPTH if kind == "delete" else limits.max_path_depth)
+    section = _SECTIONS.get(message.section)
+    if section is None:
+        raise LedgerError(Code.BAD_CHANGE, f"section {message.section} is unknown")
+    if kind == "set":
+        return Change(path, section, ChangeKind.SET, from_wire(message.set, limits))
+    if kind == "increment":
+        return Change(path, section, ChangeKind.INCREMENT, _read_amount(message.increment, limits))
+    if kind == "delete" and message.delete:
+        return Change(path, section, ChangeKind.DELETE, None)
+    raise LedgerError(Code.BAD_CHANGE, "it is neither set, nor delete (true), nor increment")
 
 
-def _shown(operation: Relate | Unrelate) -> str:
-    return f"{operation.source_id} {operation.name} {operation.target_id}"
+def _read_amount(message: Any, limits: Limits) -> CanonicalValue:
+    amount = from_wire(message, limits)
+    if type(amount) is not int and type(amount) is not float:
+        raise LedgerError(Code.WRONG_TYPE, "an increment is an int or a double")
+    return amount
 
 
 def _grown(
-    twin: Twin, operation: CreateTwin | UpdateTwin, state: StateDraft, place: Place, limits: Limits
+    twin: Twin, operation: CreateTwin | UpdateTwin, state: StateDraft, context: Context
 ) -> int:
     """Makes the changes, and returns how many properties the twin has then.
 
     Who has more than the limit, since a vote lowered it, may have as many but not more.
     """
     changes, observed_at_us = operation.changes, operation.observed_at_us
-    grown = apply_changes(state, twin.twin_id, changes, place, observed_at_us)
+    grown = _apply_changes(state, twin.twin_id, changes, context, observed_at_us)
     count = twin.property_count + grown
-    if grown > 0 and count > limits.max_properties:
-        raise LedgerError(Code.TOO_MANY_PROPERTIES, f"at most {limits.max_properties}")
+    if grown > 0 and count > context.limits.max_properties:
+        raise LedgerError(Code.TOO_MANY_PROPERTIES, f"at most {context.limits.max_properties}")
     return count
 
 
-TWIN_OPERATIONS: dict[type, Callable[[StateDraft, Any, Place, Limits], Event]] = {
-    CreateTwin: create,
-    UpdateTwin: update,
-    Relate: relate,
-    Unrelate: unrelate,
-    RetireTwin: retire,
-    **POLICY_OPERATIONS,
-}
-"""By the type of the operation."""
+def _apply_changes(
+    state: StateDraft,
+    twin_id: TwinId,
+    changes: Iterable[Change],
+    context: Context,
+    observed_at_us: int | None,
+) -> int:
+    """Makes the changes in their order.
+
+    Args:
+        state: Where the twin's properties are.
+        twin_id: The twin.
+        changes: What the operation asks for.
+        context: Where the operation stands.
+        observed_at_us: The device's time, when it was stated.
+
+    Returns:
+        By how many the twin's properties grew.
+
+    Raises:
+        LedgerError: PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE or INCREMENT_OVERFLOW.
+    """
+    origin = origin_of_write(context, observed_at_us).encode()
+    grown = 0
+    for change in changes:
+        key = state_keys.property_key(twin_id, change.section, change.path)
+        before = state.get(key)
+        if change.kind is ChangeKind.DELETE:
+            if before is None:
+                raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{twin_id} {change.path}")
+            state.delete(key)
+            tallies.remove_property(state, key)
+            grown -= 1
+            continue
+        if before is None:
+            tallies.add_property(state, key)
+            grown += 1
+        salt = leaf_salt(
+            context.salt,
+            context.operation_index,
+            state_keys.property_leaf_key(change.section, change.path),
+        )
+        state.put(key, encode_property(_new_value(change, before), origin, salt))
+    return grown
+
+
+def _new_value(change: Change, before: bytes | None) -> CanonicalValue:
+    if change.kind is ChangeKind.SET or before is None:
+        return change.value  # an absent property counts as 0, so the sum is the amount
+    return _sum(property_number(before), change)
+
+
+def _sum(current: float | None, change: Change) -> CanonicalValue:
+    amount = change.value
+    if type(current) is int and type(amount) is int:
+        total = current + amount
+        if not INT_MIN <= total <= INT_MAX:
+            raise LedgerError(Code.INCREMENT_OVERFLOW, f"{change.path} has 64 bits")
+        return total
+    if type(current) is float and type(amount) is float:
+        if not math.isfinite(current + amount):
+            raise LedgerError(Code.INCREMENT_OVERFLOW, f"{change.path} is a double")
+        return current + amount
+    raise LedgerError(Code.WRONG_TYPE, f"{change.path} is no {type(amount).__name__}")
+
+
+def _changes_work(operation: CreateTwin | UpdateTwin, authors: int) -> int:
+    work = 0
+    for change in operation.changes:
+        levels = change.path.count("/") + 3  # with the section and the whole twin
+        work += _CHANGE_WORK + _LEVEL_WORK * levels * authors
+    return work
+
+
+def _with_readable_changes(message: _WithChanges, viewer: Viewer) -> _WithChanges:
+    """Returns the message without the changes that the viewer may not read."""
+    twin_id = TwinId(message.twin_id)
+    readable = [
+        change
+        for change in message.changes
+        if viewer.reads(twin_id, f"{_SECTIONS[change.section]}/{change.path}")
+    ]
+    if len(readable) == len(message.changes):
+        return message
+    part = type(message)()
+    part.CopyFrom(message)
+    del part.changes[:]
+    part.changes.extend(readable)
+    return part
+
+
+KINDS: Final = (
+    TwinOperationKind(
+        message=operation_pb2.CreateTwin,
+        read=_read_create,
+        apply=create,
+        work=40,
+        extra_work=_changes_work,
+        disclose=_with_readable_changes,
+    ),
+    TwinOperationKind(
+        message=operation_pb2.UpdateTwin,
+        read=_read_update,
+        apply=update,
+        work=105,
+        extra_work=_changes_work,
+        disclose=_disclose_update,
+    ),
+    TwinOperationKind(
+        message=operation_pb2.RetireTwin,
+        read=_read_retire,
+        apply=retire,
+        work=120,
+        disclose=disclose_whole,
+    ),
+)

@@ -5,90 +5,206 @@ A retired twin's policy may still change: who reads it matters for as long as it
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import replace
-from typing import Any
+from dataclasses import dataclass, replace
+from typing import Any, Final
 
 from twinledger.consortium.members import load_consortium
-from twinledger.ledger.access_operations import (
-    DeleteAccessRule,
-    DeleteSignOff,
-    PutAccessRule,
-    PutSignOff,
-    TransferTwin,
-)
+from twinledger.consortium.operations.kind import Context, optional
+from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import MOST_PATH_DEPTH, Limits
+from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins.access import Access, require_keeper, require_signed
-from twinledger.twins.access_rules import WHOLE_TWIN, Permission, PolicyPath
-from twinledger.twins.change import Place, check_version, store_update
-from twinledger.twins.guard import guard
+from twinledger.twins.access_rules import (
+    WHOLE_TWIN,
+    Effect,
+    Permission,
+    PolicyPath,
+    Rule,
+    SignOff,
+    Subject,
+    read_effect,
+    read_path,
+    read_rule,
+    read_sign_off,
+)
+from twinledger.twins.change import check_version, store_update
+from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole, guard
 from twinledger.twins.policy import RULE_BYTES, Policy, store_policy
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import Twin
+from twinledger.v1 import operation_pb2
 
 
-def put_rule(state: StateDraft, operation: PutAccessRule, place: Place, limits: Limits) -> Event:
+@dataclass(frozen=True, slots=True)
+class PutAccessRule:
+    """Puts a rule into a twin's policy."""
+
+    twin_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+    rule: Rule
+
+
+def _read_put_rule(message: operation_pb2.PutAccessRule, limits: Limits) -> PutAccessRule:
+    """Raises BAD_TWIN_ID, BAD_POLICY_PATH, BAD_SUBJECT or BAD_RULE."""
+    return PutAccessRule(*_about(message), read_rule(message.rule, limits))
+
+
+def put_rule(state: StateDraft, operation: PutAccessRule, context: Context) -> Event:
     """Puts a rule into a twin's policy.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             TOO_MANY_RULES.
     """
-    twin, access = _administered(state, operation, operation.rule.path, place)
-    policy = _bounded(access.policy.with_rule(operation.rule), limits)
-    return _store(state, twin, policy, place)
+    twin, access = _administered(state, operation, operation.rule.path, context)
+    policy = _bounded(access.policy.with_rule(operation.rule), context.limits)
+    return _store(state, twin, policy, context)
 
 
-def delete_rule(
-    state: StateDraft, operation: DeleteAccessRule, place: Place, _limits: Limits
-) -> Event:
+def _disclose_put_rule(
+    message: operation_pb2.PutAccessRule, viewer: Viewer
+) -> operation_pb2.PutAccessRule | None:
+    visible = viewer.sees_rule(TwinId(message.twin_id), message.rule.path, [message.rule.subject])
+    return message if visible else None
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteAccessRule:
+    """Takes a rule out of a twin's policy."""
+
+    twin_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+    path: PolicyPath
+    subject: Subject
+    effect: Effect
+
+
+def _read_delete_rule(message: operation_pb2.DeleteAccessRule, _limits: Limits) -> DeleteAccessRule:
+    """Raises BAD_TWIN_ID, BAD_POLICY_PATH, BAD_SUBJECT or BAD_RULE."""
+    return DeleteAccessRule(
+        *_about(message),
+        read_path(message.path, MOST_PATH_DEPTH),
+        Subject.parse(message.subject),
+        read_effect(message.effect),
+    )
+
+
+def delete_rule(state: StateDraft, operation: DeleteAccessRule, context: Context) -> Event:
     """Takes a rule out of a twin's policy.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             RULE_NOT_FOUND.
     """
-    twin, access = _administered(state, operation, operation.path, place)
+    twin, access = _administered(state, operation, operation.path, context)
     rule = access.policy.rule(operation.path, operation.subject, operation.effect)
     if rule is None:
         named = f"{operation.effect.name} {operation.subject.text} {operation.path}".rstrip()
         raise LedgerError(Code.RULE_NOT_FOUND, named)
-    return _store(state, twin, access.policy.without_rule(rule), place)
+    return _store(state, twin, access.policy.without_rule(rule), context)
 
 
-def put_sign_off(state: StateDraft, operation: PutSignOff, place: Place, limits: Limits) -> Event:
+def _disclose_delete_rule(
+    message: operation_pb2.DeleteAccessRule, viewer: Viewer
+) -> operation_pb2.DeleteAccessRule | None:
+    visible = viewer.sees_rule(TwinId(message.twin_id), message.path, [message.subject])
+    return message if visible else None
+
+
+@dataclass(frozen=True, slots=True)
+class PutSignOff:
+    """Demands several signatures for a part of a twin."""
+
+    twin_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+    sign_off: SignOff
+
+
+def _read_put_sign_off(message: operation_pb2.PutSignOff, limits: Limits) -> PutSignOff:
+    """Raises BAD_TWIN_ID, BAD_POLICY_PATH, BAD_SUBJECT, BAD_RULE or BAD_SIGN_OFF."""
+    return PutSignOff(*_about(message), read_sign_off(message.sign_off, limits))
+
+
+def put_sign_off(state: StateDraft, operation: PutSignOff, context: Context) -> Event:
     """Demands several signatures for a part of a twin.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             TOO_MANY_RULES.
     """
-    twin, access = _administered(state, operation, operation.sign_off.path, place)
-    _require_old(access, operation.sign_off.path, place)
-    policy = _bounded(access.policy.with_sign_off(operation.sign_off), limits)
-    return _store(state, twin, policy, place)
+    twin, access = _administered(state, operation, operation.sign_off.path, context)
+    _require_old(access, operation.sign_off.path, context)
+    policy = _bounded(access.policy.with_sign_off(operation.sign_off), context.limits)
+    return _store(state, twin, policy, context)
 
 
-def delete_sign_off(
-    state: StateDraft, operation: DeleteSignOff, place: Place, _limits: Limits
-) -> Event:
+def _disclose_put_sign_off(
+    message: operation_pb2.PutSignOff, viewer: Viewer
+) -> operation_pb2.PutSignOff | None:
+    visible = viewer.sees_rule(
+        TwinId(message.twin_id), message.sign_off.path, message.sign_off.parties
+    )
+    return message if visible else None
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteSignOff:
+    """Demands them no more."""
+
+    twin_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+    path: PolicyPath
+
+
+def _read_delete_sign_off(message: operation_pb2.DeleteSignOff, _limits: Limits) -> DeleteSignOff:
+    """Raises BAD_TWIN_ID or BAD_POLICY_PATH."""
+    return DeleteSignOff(*_about(message), read_path(message.path, MOST_PATH_DEPTH))
+
+
+def delete_sign_off(state: StateDraft, operation: DeleteSignOff, context: Context) -> Event:
     """Lifts a sign-off.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             RULE_NOT_FOUND.
     """
-    twin, access = _administered(state, operation, operation.path, place)
+    twin, access = _administered(state, operation, operation.path, context)
     if access.policy.sign_off(operation.path) is None:
         raise LedgerError(Code.RULE_NOT_FOUND, f"no sign-off at {operation.path or 'the twin'}")
-    _require_old(access, operation.path, place)
-    return _store(state, twin, access.policy.without_sign_off(operation.path), place)
+    _require_old(access, operation.path, context)
+    return _store(state, twin, access.policy.without_sign_off(operation.path), context)
 
 
-def transfer(state: StateDraft, operation: TransferTwin, place: Place, _limits: Limits) -> Event:
+def _disclose_delete_sign_off(
+    message: operation_pb2.DeleteSignOff, viewer: Viewer
+) -> operation_pb2.DeleteSignOff | None:
+    visible = viewer.sees_rule(TwinId(message.twin_id), message.path, [])
+    return message if visible else None
+
+
+@dataclass(frozen=True, slots=True)
+class TransferTwin:
+    """Hands a twin over to another member."""
+
+    twin_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+    new_owner: MemberName
+
+
+def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> TransferTwin:
+    """Raises BAD_TWIN_ID or BAD_MEMBER."""
+    return TransferTwin(*_about(message), names.member(message.new_owner))
+
+
+def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Event:
     """Hands a twin over to another member, who must sign too.
 
     Raises:
@@ -96,36 +212,45 @@ def transfer(state: StateDraft, operation: TransferTwin, place: Place, _limits: 
             VERSION_MISMATCH, MEMBER_NOT_FOUND or ALREADY_OWNER.
     """
     twin = load_active_twin(state, operation.twin_id)
-    guard(state, twin, place).require(place.authors, Permission.TRANSFER, (WHOLE_TWIN,))
+    guard(state, twin, context).require(context.authors, Permission.TRANSFER, (WHOLE_TWIN,))
     check_version(twin, operation.expected_version)
     if load_consortium(state).member(operation.new_owner) is None:
         raise LedgerError(Code.MEMBER_NOT_FOUND, operation.new_owner)
     if operation.new_owner == twin.owner:
         raise LedgerError(Code.ALREADY_OWNER, twin.owner)
-    require_keeper(place.authors, operation.new_owner)
+    require_keeper(context.authors, operation.new_owner)
     handed = replace(twin, owner=operation.new_owner)
-    return store_update(state, handed, place, EventKind.TWIN_TRANSFERRED)
+    return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
+
+
+def _about(message: Any) -> tuple[TwinId, int | None, int | None]:
+    """What every operation on a twin begins with: its id, the version expected, when seen."""
+    return (
+        names.twin_id(message.twin_id),
+        optional(message, "expected_version"),
+        optional(message, "observed_at_us"),
+    )
 
 
 def _administered(
     state: StateDraft,
     operation: PutAccessRule | DeleteAccessRule | PutSignOff | DeleteSignOff,
     path: PolicyPath,
-    place: Place,
+    context: Context,
 ) -> tuple[Twin, Access]:
     """The twin and its policy, less what has expired, when the authors administer the path."""
     twin = load_twin(state, operation.twin_id)
-    access = guard(state, twin, place)
-    access.require(place.authors, Permission.ADMINISTER, (path,))
+    access = guard(state, twin, context)
+    access.require(context.authors, Permission.ADMINISTER, (path,))
     check_version(twin, operation.expected_version)
-    return twin, replace(access, policy=access.policy.without_expired(place.block_time_us))
+    return twin, replace(access, policy=access.policy.without_expired(context.time_us))
 
 
-def _require_old(access: Access, path: PolicyPath, place: Place) -> None:
+def _require_old(access: Access, path: PolicyPath, context: Context) -> None:
     """A sign-off guards itself, or whoever it binds would lift it first."""
     old = access.policy.sign_off(path)
     if old is not None:
-        require_signed(old, place.authors)
+        require_signed(old, context.authors)
 
 
 def _bounded(policy: Policy, limits: Limits) -> Policy:
@@ -136,16 +261,45 @@ def _bounded(policy: Policy, limits: Limits) -> Policy:
     return policy
 
 
-def _store(state: StateDraft, twin: Twin, policy: Policy, place: Place) -> Event:
+def _store(state: StateDraft, twin: Twin, policy: Policy, context: Context) -> Event:
     store_policy(state, twin.twin_id, policy)
-    return store_update(state, twin, place, EventKind.POLICY_CHANGED)
+    return store_update(state, twin, context, EventKind.POLICY_CHANGED)
 
 
-POLICY_OPERATIONS: dict[type, Callable[[StateDraft, Any, Place, Limits], Event]] = {
-    PutAccessRule: put_rule,
-    DeleteAccessRule: delete_rule,
-    PutSignOff: put_sign_off,
-    DeleteSignOff: delete_sign_off,
-    TransferTwin: transfer,
-}
-"""By the type of the operation."""
+KINDS: Final = (
+    TwinOperationKind(
+        message=operation_pb2.PutAccessRule,
+        read=_read_put_rule,
+        apply=put_rule,
+        work=320,
+        disclose=_disclose_put_rule,
+    ),
+    TwinOperationKind(
+        message=operation_pb2.DeleteAccessRule,
+        read=_read_delete_rule,
+        apply=delete_rule,
+        work=320,
+        disclose=_disclose_delete_rule,
+    ),
+    TwinOperationKind(
+        message=operation_pb2.PutSignOff,
+        read=_read_put_sign_off,
+        apply=put_sign_off,
+        work=320,
+        disclose=_disclose_put_sign_off,
+    ),
+    TwinOperationKind(
+        message=operation_pb2.DeleteSignOff,
+        read=_read_delete_sign_off,
+        apply=delete_sign_off,
+        work=320,
+        disclose=_disclose_delete_sign_off,
+    ),
+    TwinOperationKind(
+        message=operation_pb2.TransferTwin,
+        read=_read_transfer,
+        apply=transfer,
+        work=200,
+        disclose=disclose_whole,
+    ),
+)

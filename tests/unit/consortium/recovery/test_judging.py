@@ -27,6 +27,8 @@ from twinledger.consortium.governed import (
     next_step,
 )
 from twinledger.consortium.members import Admin
+from twinledger.consortium.operations.identities import RotateKey
+from twinledger.consortium.operations.nodes import BringNode, ReplaceNode
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import double_signers, judge, judge_content, missing
 from twinledger.consortium.recovery.opening import (
@@ -40,9 +42,7 @@ from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.governance_operations import BringNode, ReplaceNode
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.operations import RotateKey
 
 FILE = recovery()
 PARENT = (FILE.fork.height, FILE.fork.header_hash)

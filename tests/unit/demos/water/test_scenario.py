@@ -15,7 +15,7 @@ from twinledger.demos.water.scenario import (
     relations,
     roles,
 )
-from twinledger.ledger.operations import Role
+from twinledger.ledger.roles import Role
 
 
 @pytest.fixture(scope="module")

@@ -13,8 +13,8 @@ from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
 from twinledger.consortium.storing import bury_member
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
-from twinledger.ledger.operations import Role
 from twinledger.ledger.read_token import METADATA_KEY, make_token
+from twinledger.ledger.roles import Role
 from twinledger.node.calls.authentication import Caller, Door
 from twinledger.node.calls.methods import Audience
 from twinledger.node.calls.rates import Rates

@@ -7,16 +7,15 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import TIME_US, Chain
+from tests.unit.execution.chain import replace_effect
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, Index, Term, make_entry
 from twinledger.execution.execute import limits_of
 from twinledger.execution.results import Parent
 from twinledger.ledger.block import encode_body
-from twinledger.ledger.operations import CreateTwin
 from twinledger.ledger.receipt import Event
 from twinledger.node.ordering.applier import Applier
 from twinledger.node.ordering.preparation import Preparation
-from twinledger.twins.operations.lifecycle import TWIN_OPERATIONS
 
 
 def failing(*_: object) -> Event:
@@ -28,7 +27,7 @@ def test_content_that_was_not_foreseen_is_logged_once_for_a_block_and_stops_noth
 ) -> None:
     chain = Chain.create(tmp_path / "data")
     store, chain_id = chain.stores.chain, chain.genesis.chain_id
-    monkeypatch.setitem(TWIN_OPERATIONS, CreateTwin, failing)
+    replace_effect(monkeypatch, "create_twin", failing)
     with ThreadPoolExecutor(1) as thread, caplog.at_level(logging.ERROR):
         preparation = Preparation(thread, lambda: limits_of(store), chain_id)
         applier = Applier(store, preparation, thread, chain_id, Parent.of(store.header(0)))

@@ -7,9 +7,10 @@ import pytest
 
 from tests.unit.execution.chain import Chain, signer
 from tests.unit.ledger.wire import create
+from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.transaction import assemble, parse
+from twinledger.ledger.transaction import assemble
 from twinledger.ledger.wire import read_message
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pool

@@ -15,10 +15,11 @@ from tests.unit.node.led import BEFORE, ME, Led
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, Heartbeat, Index, NodeId, Term
 from twinledger.execution.execute import limits_of
+from twinledger.execution.transaction import parse
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.transaction import Signer, parse, sign
+from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.submission import Expired, Submission, Waiting
 from twinledger.node.turns import Account

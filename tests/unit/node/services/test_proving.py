@@ -23,12 +23,13 @@ from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.storing import find_endorsement
 from twinledger.consortium.witnesses import Certificate, certify, witness_set
 from twinledger.execution.results import Execution
+from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.operations import Role
-from twinledger.ledger.transaction import Signer, parse
+from twinledger.ledger.roles import Role
+from twinledger.ledger.transaction import Signer
 from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.node.calls.authentication import Caller, Door
 from twinledger.node.calls.methods import Audience

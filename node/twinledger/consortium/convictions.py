@@ -1,0 +1,44 @@
+"""The state's records of evidence that disqualified a witness key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.ledger.canonical import MapForm
+from twinledger.ledger.state import SortedState, split_leaf
+
+PREFIX: Final = b"evidence/"
+_FORM: Final = MapForm(evidence=bytes, height=int, submitter=str)
+
+
+@dataclass(frozen=True, slots=True)
+class Conviction:
+    """Evidence that the ledger has executed; it stays for ever.
+
+    Attributes:
+        content: The evidence, canonical bytes.
+        height: The block that disqualified the key.
+        submitter: Who brought it, the transaction's first author.
+    """
+
+    content: bytes
+    height: int
+    submitter: str
+
+    def encode(self) -> bytes:
+        """The canonical leaf."""
+        return _FORM.encode(self.content, self.height, self.submitter)
+
+    @classmethod
+    def decode(cls, raw: bytes) -> Conviction:
+        """Reads the canonical leaf, or raises DATA_DAMAGED."""
+        content, height, submitter = split_leaf(_FORM, raw)
+        return cls(content, height, submitter)
+
+
+def convictions(state: SortedState) -> Iterator[Conviction]:
+    """All evidence that a state has, in the order of the keys it convicts."""
+    for _, raw in state.scan(PREFIX):
+        yield Conviction.decode(raw)

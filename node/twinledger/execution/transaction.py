@@ -1,0 +1,143 @@
+"""Parsing a signed transaction and verifying its signatures. Neither needs the state."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from twinledger.ledger import domains, keys, names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.transaction import (
+    CHAIN_ID_SIZE,
+    SALT_SIZE,
+    Author,
+    TransactionId,
+    transaction_id,
+)
+from twinledger.ledger.wire import read_message
+from twinledger.twins.operations.registry import ParsedOperation, read_operation
+from twinledger.v1 import operation_pb2, transaction_pb2
+
+
+@dataclass(frozen=True, slots=True)
+class Transaction:
+    """A well-formed transaction. Its signatures may still be wrong.
+
+    Attributes:
+        id: The hash that names it.
+        raw: The serialized SignedTransaction, as it travelled.
+        body: The serialized TransactionBody, as it was signed.
+        chain_id: The chain it is meant for.
+        authors: Who signs, at least one, nobody twice.
+        signatures: One for each author, in their order, 64 bytes each.
+        expires_at_us: The last block time at which it may be executed.
+        salt: 16 random bytes.
+        operations: What it asks for, in order.
+    """
+
+    id: TransactionId
+    raw: bytes
+    body: bytes
+    chain_id: bytes
+    authors: tuple[Author, ...]
+    signatures: tuple[bytes, ...]
+    expires_at_us: int
+    salt: bytes
+    operations: tuple[ParsedOperation, ...]
+
+
+def parse(raw: bytes, limits: Limits) -> Transaction:
+    """Reads a transaction and makes every check that needs neither state nor clock nor keys.
+
+    Raises:
+        LedgerError: TOO_LARGE, MALFORMED, UNKNOWN_FIELD, or the code of the part that is wrong.
+    """
+    if len(raw) > limits.max_transaction_bytes:
+        raise LedgerError(Code.TOO_LARGE, f"{len(raw)} of {limits.max_transaction_bytes} bytes")
+    signed = read_message(transaction_pb2.SignedTransaction, raw)
+    body = read_message(transaction_pb2.TransactionBody, signed.body)
+    return Transaction(
+        id=transaction_id(signed.body),
+        raw=raw,
+        body=signed.body,
+        chain_id=_sized(body.chain_id, CHAIN_ID_SIZE, "chain_id"),
+        authors=(authors := _read_authors(body.authors, limits)),
+        signatures=_read_signatures(signed.signatures, len(authors)),
+        expires_at_us=body.expires_at_us,
+        salt=_sized(body.salt, SALT_SIZE, "salt"),
+        operations=_read_operations(body, limits),
+    )
+
+
+def _sized(content: bytes, size: int, name: str) -> bytes:
+    if len(content) != size:
+        raise LedgerError(Code.MALFORMED, f"{name} has {size} bytes, not {len(content)}")
+    return content
+
+
+def _read_authors(messages: Sequence[transaction_pb2.Author], limits: Limits) -> tuple[Author, ...]:
+    if not messages:
+        raise LedgerError(Code.MALFORMED, "it names no author")
+    if len(messages) > limits.max_authors:
+        raise LedgerError(Code.TOO_MANY_AUTHORS, f"at most {limits.max_authors}")
+    authors = tuple([_read_author(message) for message in messages])
+    if len({author.identity for author in authors}) != len(authors):
+        raise LedgerError(Code.DUPLICATE_AUTHOR)
+    return authors
+
+
+def _read_author(message: transaction_pb2.Author) -> Author:
+    identity = names.identity(message.identity)
+    if message.suite != keys.SUITE_ED25519:
+        raise LedgerError(Code.UNKNOWN_SUITE, f"suite {message.suite} of {identity}")
+    if len(message.public_key) != keys.PUBLIC_KEY_SIZE:
+        raise LedgerError(Code.BAD_KEY, f"the key of {identity} has a wrong length")
+    return Author(identity, message.public_key, message.suite)
+
+
+def _read_signatures(signatures: Sequence[bytes], author_count: int) -> tuple[bytes, ...]:
+    if len(signatures) != author_count:
+        raise LedgerError(
+            Code.WRONG_SIGNATURE_COUNT, f"{len(signatures)} signatures, {author_count} authors"
+        )
+    if any(len(signature) != keys.SIGNATURE_SIZE for signature in signatures):
+        raise LedgerError(Code.BAD_SIGNATURE, f"a signature has {keys.SIGNATURE_SIZE} bytes")
+    return tuple(signatures)
+
+
+def _read_operations(
+    body: transaction_pb2.TransactionBody, limits: Limits
+) -> tuple[ParsedOperation, ...]:
+    messages = body.operations
+    if not messages:
+        raise LedgerError(Code.NO_OPERATIONS)
+    if len(messages) > limits.max_operations:
+        raise LedgerError(Code.TOO_MANY_OPERATIONS, f"at most {limits.max_operations}")
+    return tuple([_read_numbered(i, message, limits) for i, message in enumerate(messages)])
+
+
+def _read_numbered(index: int, message: operation_pb2.Operation, limits: Limits) -> ParsedOperation:
+    try:
+        return read_operation(message, limits)
+    except LedgerError as error:
+        detail = f"in operation {index}" + (f", {error.detail}" if error.detail else "")
+        raise LedgerError(error.code, detail) from None
+
+
+def check_signatures(transaction: Transaction) -> None:
+    """Checks the signature of every author, and of every key that has to show whose it is.
+
+    Raises:
+        LedgerError: BAD_SIGNATURE, naming whose.
+    """
+    message = domains.SIGN_TRANSACTION + transaction.body
+    for author, signature in zip(transaction.authors, transaction.signatures, strict=True):
+        try:
+            keys.verify(author.public_key, message, signature)
+        except LedgerError as error:
+            raise LedgerError(error.code, f"of {author.identity}") from None
+    for kind, operation in transaction.operations:
+        if kind.key_proofs is not None:
+            for proof in kind.key_proofs(operation):
+                proof.check()

@@ -1,0 +1,51 @@
+"""The definition of a kind of operation on a twin, which also says who may see the operation."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Protocol
+
+from twinledger.consortium.operations.kind import Context, M, OperationKind, V
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import StateView
+from twinledger.twins.access import Access
+from twinledger.twins.policy import load_policy
+from twinledger.twins.records import Twin
+
+
+class Viewer(Protocol):
+    """The rights of a caller who reads a twin's updates."""
+
+    def reads(self, twin_id: TwinId, path: str) -> bool:
+        """Returns whether the caller may read a path of a twin."""
+        ...
+
+    def sees_rule(self, twin_id: TwinId, path: str, subjects: Iterable[str]) -> bool:
+        """Returns whether the caller may see a rule or sign-off with this path and subjects."""
+        ...
+
+
+@dataclass(frozen=True, kw_only=True)
+class TwinOperationKind(OperationKind[M, V]):
+    """A kind of operation that updates exactly one twin, the subject of its event.
+
+    Its message must have the optional field ``observed_at_us``.
+
+    Attributes:
+        disclose: Returns the message as a viewer may see it: whole, as a copy with less in it, or
+            None if it is withheld. The viewer is known to see the twin.
+    """
+
+    disclose: Callable[[M, Viewer], M | None]
+    may_end_keys: bool = False
+
+
+def disclose_whole(message: M, _viewer: Viewer) -> M:
+    """Discloses an operation to everybody who may see its twin."""
+    return message
+
+
+def guard(state: StateView, twin: Twin, context: Context) -> Access:
+    """Returns the access rules of a twin at the block's time."""
+    return Access(twin.owner, load_policy(state, twin.twin_id), context.time_us)

@@ -1,0 +1,148 @@
+"""Operations on the relationships between twins. They update the source twin only."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final, TypeVar
+
+from twinledger.consortium.operations.kind import Context, optional
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import RelationshipName, TwinId
+from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.state import StateDraft
+from twinledger.twins import state_keys
+from twinledger.twins.access_rules import RELATIONSHIPS, Permission
+from twinledger.twins.change import check_version, origin_of_write, store_update
+from twinledger.twins.operations.kind import TwinOperationKind, Viewer, guard
+from twinledger.twins.reading import load_active_twin, load_twin
+from twinledger.twins.records import Twin, encode_relationship, relationship_origin
+from twinledger.twins.tallies import count_relationship, maker_of
+from twinledger.twins.tree import leaf_salt
+from twinledger.v1 import operation_pb2
+
+_Message = TypeVar("_Message", operation_pb2.Relate, operation_pb2.Unrelate)
+
+
+@dataclass(frozen=True, slots=True)
+class Relate:
+    """Adds a relationship."""
+
+    source_id: TwinId
+    name: RelationshipName
+    target_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+
+
+def _read_relate(message: operation_pb2.Relate, _limits: Limits) -> Relate:
+    return Relate(*_read_relationship(message))
+
+
+def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
+    """Adds a relationship.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
+            VERSION_MISMATCH, RELATIONSHIP_EXISTS or TOO_MANY_RELATIONSHIPS.
+    """
+    source = load_active_twin(state, operation.source_id)
+    key = _may_relate(state, source, operation, context)
+    load_active_twin(state, operation.target_id)
+    if state.get(key) is not None:
+        raise LedgerError(Code.RELATIONSHIP_EXISTS, _described(operation))
+    most, maker = context.limits.max_relationships, context.first_member
+    if count_relationship(state, operation.source_id, operation.target_id, maker, 1) > most:
+        raise LedgerError(Code.TOO_MANY_RELATIONSHIPS, f"at most {most}")
+    salt = leaf_salt(
+        context.salt,
+        context.operation_index,
+        state_keys.relationship_leaf_key(operation.name, operation.target_id),
+    )
+    state.put(
+        key, encode_relationship(origin_of_write(context, operation.observed_at_us).encode(), salt)
+    )
+    return store_update(state, source, context, EventKind.RELATED)
+
+
+@dataclass(frozen=True, slots=True)
+class Unrelate:
+    """Removes a relationship."""
+
+    source_id: TwinId
+    name: RelationshipName
+    target_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+
+
+def _read_unrelate(message: operation_pb2.Unrelate, _limits: Limits) -> Unrelate:
+    return Unrelate(*_read_relationship(message))
+
+
+def unrelate(state: StateDraft, operation: Unrelate, context: Context) -> Event:
+    """Removes a relationship, also of a retired twin: its target has room for only so many.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
+            RELATIONSHIP_NOT_FOUND.
+    """
+    source = load_twin(state, operation.source_id)
+    key = _may_relate(state, source, operation, context)
+    raw = state.get(key)
+    if raw is None:
+        raise LedgerError(Code.RELATIONSHIP_NOT_FOUND, _described(operation))
+    state.delete(key)
+    maker = maker_of(relationship_origin(raw))
+    count_relationship(state, operation.source_id, operation.target_id, maker, -1)
+    return store_update(state, source, context, EventKind.UNRELATED)
+
+
+def _read_relationship(
+    message: operation_pb2.Relate | operation_pb2.Unrelate,
+) -> tuple[TwinId, RelationshipName, TwinId, int | None, int | None]:
+    return (
+        names.twin_id(message.source_id),
+        names.relationship(message.name),
+        names.twin_id(message.target_id),
+        optional(message, "expected_version"),
+        optional(message, "observed_at_us"),
+    )
+
+
+def _may_relate(
+    state: StateDraft, source: Twin, operation: Relate | Unrelate, context: Context
+) -> bytes:
+    """Lets pass whoever may relate the source so; the relationship's key."""
+    path = f"{RELATIONSHIPS}/{operation.name}/{operation.target_id}"
+    guard(state, source, context).require(context.authors, Permission.RELATE, (path,))
+    check_version(source, operation.expected_version)
+    return state_keys.relationship_key(source.twin_id, operation.name, operation.target_id)
+
+
+def _described(operation: Relate | Unrelate) -> str:
+    return f"{operation.source_id} {operation.name} {operation.target_id}"
+
+
+def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
+    path = f"{RELATIONSHIPS}/{message.name}/{message.target_id}"
+    return message if viewer.reads(TwinId(message.source_id), path) else None
+
+
+KINDS: Final = (
+    TwinOperationKind(
+        message=operation_pb2.Relate,
+        read=_read_relate,
+        apply=relate,
+        work=170,
+        disclose=_disclose,
+    ),
+    TwinOperationKind(
+        message=operation_pb2.Unrelate,
+        read=_read_unrelate,
+        apply=unrelate,
+        work=170,
+        disclose=_disclose,
+    ),
+)
