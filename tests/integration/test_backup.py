@@ -56,7 +56,7 @@ def written_to(node: SingleNode) -> Iterator[None]:
 def reaches(node: SingleNode, height: int) -> None:
     """Wait until the node knows the height as committed."""
     deadline = time.monotonic() + DEADLINE_S
-    while node.node.foundation.stores.committed < height:
+    while node.node.resources.stores.committed < height:
         assert time.monotonic() < deadline
         time.sleep(0.01)
 
@@ -99,6 +99,6 @@ def test_a_backup_of_a_running_node_under_writes_is_a_sound_chain_without_rights
         stores = folder.open_stores()
         assert stores.head_mark is None
         assert stores.log.hard_state.vote is None
-        ours = node.node.foundation.stores.log
+        ours = node.node.resources.stores.log
         assert stores.log.hash(stores.log.last_index()) == ours.hash(stores.log.last_index())
         stores.close()

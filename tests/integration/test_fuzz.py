@@ -67,7 +67,7 @@ class Target:
 
     def digest(self) -> tuple[object, ...]:
         """The newest header with its roots: whatever changed would show in it."""
-        chain = self.node.node.foundation.stores.chain
+        chain = self.node.node.resources.stores.chain
         return chain.applied_height, chain.header(chain.applied_height or 0)
 
     def waits(self) -> dict[str, int]:
@@ -81,7 +81,7 @@ class Target:
             "pool bytes": running.parts.pool.total_bytes,
             "submitters": len(running.parts.feed._waiters),
             "certified": len(running.parts.feed._certifiable),
-            "reads": MAX_SNAPSHOTS - running.foundation.stores.chain._places._value,
+            "reads": MAX_SNAPSHOTS - running.resources.stores.chain._places._value,
         }
 
 

@@ -90,14 +90,14 @@ def change(node: SingleNode, **certificates: list[Credential]) -> None:
             new = tuple(NodeCertificate(each.certificate, 1) for each in held)
             member, record = founding[NodeId(name)]
             nodes.append((member, replace(record, certificates=new)))
-        node.node.foundation.records.executed(1_000, nodes)
+        node.node.resources.records.executed(1_000, nodes)
 
     asyncio.run_coroutine_threadsafe(execute(), node.loop).result(10)
 
 
 def let_count_until(node: SingleNode, until_us: int) -> None:
     """Execute a block by which every certificate counts until then."""
-    records = node.node.foundation.records
+    records = node.node.resources.records
     members = {record.node_id: member for member, record in node.genesis.nodes}
 
     async def execute() -> None:
@@ -173,7 +173,7 @@ def test_a_node_keeps_its_stream_while_its_certificate_is_one_of_two(node):
 
 
 def test_certificates_that_change_in_a_burst_are_one_change_for_the_port(node):
-    records, last = node.node.foundation.records, credential(HONEST)
+    records, last = node.node.resources.records, credential(HONEST)
 
     async def execute_all() -> None:
         for certificate in (*(bytes([each]) for each in range(50)), last.certificate):
@@ -219,7 +219,7 @@ def test_no_node_is_dialled_by_a_certificate_that_names_another(node):
     """The other would be dialled twice, and takes one stream of each node."""
     copied = node.held[NodeId(HONEST)]
     change(node, other_0_1=[copied], other_1_1=[copied])
-    ways = {node_id: len(each.ways) for node_id, each in diallings(node.node.foundation)}
+    ways = {node_id: len(each.ways) for node_id, each in diallings(node.node.resources)}
     assert ways == {HONEST: 1, OTHER: 0}
 
 

@@ -23,7 +23,7 @@ from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import sign
 from twinledger.node.configuration import load
-from twinledger.node.foundation import Foundation
+from twinledger.node.resources import Resources
 from twinledger.node.running import Node
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.folder.data_folder import DataFolder
@@ -70,7 +70,7 @@ class Runner:
 
     @property
     def height(self) -> int:
-        return self.live.foundation.stores.chain.applied_height or 0
+        return self.live.resources.stores.chain.applied_height or 0
 
 
 async def eventually(holds: Callable[[], bool], seconds: float = 90) -> None:
@@ -136,7 +136,7 @@ async def consortium(
 
 async def synced(late: Runner, others: list[Runner]) -> None:
     """Start a node once all others offer a snapshot: a leader without one sends its whole log."""
-    await eventually(lambda: all(r.live.foundation.stores.log.first_index() > 1 for r in others))
+    await eventually(lambda: all(r.live.resources.stores.log.first_index() > 1 for r in others))
     await late.start()
     await eventually(lambda: late.lives == 2, 240)
     await eventually(lambda: late.height >= min(r.height for r in others), 120)
@@ -144,7 +144,7 @@ async def synced(late: Runner, others: list[Runner]) -> None:
 
 def check_proofs(late: Runner, other: Runner) -> None:
     """At a common height, everything that is proven is proven alike, byte for byte."""
-    chains = [runner.live.foundation.stores.chain for runner in (late, other)]
+    chains = [runner.live.resources.stores.chain for runner in (late, other)]
     height = min(runner.height for runner in (late, other))
     here, there = (ChainProofs(chain) for chain in chains)
     for key, _ in chains[1].scan(b"twin/"):
@@ -162,7 +162,7 @@ def check_proofs(late: Runner, other: Runner) -> None:
 async def story_of_a_new_node(tmp_path: Path, blocks: int) -> None:
     async with consortium(tmp_path, blocks) as (first, second, late, chain):
         await synced(late, [first, second])
-        log = late.live.foundation.stores.log
+        log = late.live.resources.stores.log
         assert log.oldest > EVERY, "it began at a snapshot and not at genesis"
         await eventually(lambda: late.height == first.height)
         check_proofs(late, first)
@@ -171,14 +171,14 @@ async def story_of_a_new_node(tmp_path: Path, blocks: int) -> None:
 
 async def serves(late: Runner, chain: Chain, oldest: int) -> None:
     """It takes a transaction, knows the old ones, and says what it does not have."""
-    await asyncio.to_thread(check_service, late.live.foundation, chain, oldest)
+    await asyncio.to_thread(check_service, late.live.resources, chain, oldest)
 
 
-def check_service(foundation: Foundation, chain: Chain, oldest: int) -> None:
-    shown = foundation.keys.transports[0].certificate
-    with channel(foundation.configuration.listen.client, shown) as bare:
+def check_service(resources: Resources, chain: Chain, oldest: int) -> None:
+    shown = resources.keys.transports[0].certificate
+    with channel(resources.configuration.listen.client, shown) as bare:
         admin = Identity(ADMIN.identity, ADMIN.key)
-        node_id = foundation.folder.node_id
+        node_id = resources.folder.node_id
         ledger = LedgerServiceStub(calling_as(admin, chain.genesis.chain_id, node_id, bare))
         raw = sign(
             chain.genesis.chain_id,

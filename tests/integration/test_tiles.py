@@ -140,13 +140,13 @@ def follows_the_log(site: Site) -> None:
         return content
 
     live = site.runner.live
-    log_key = live.foundation.keys.log.public_key
+    log_key = live.resources.keys.log.public_key
     log = TlogClient(fetch, f"twinledger/{site.chain_id.hex()}", log_key)
     size, expected = log.checkpoint()
     assert size > BLOCKS
     assert log.root(size) == expected
     entries = log.entries(size)
-    chain = live.foundation.stores.chain
+    chain = live.resources.stores.chain
     assert entries == [chain.header_bytes(height) for height in range(size)]
     assert [leaf_hash(entry) for entry in entries] == log.hashes(0, size)
 
@@ -204,7 +204,7 @@ def answered(site: Site, *headers: tuple[str, str]) -> bool:
 
 
 def the_command_makes_a_token_that_works(site: Site, tmp_path: Path) -> None:
-    genesis = site.runner.live.foundation.genesis
+    genesis = site.runner.live.resources.genesis
     Identity(ADMIN.identity, ADMIN.key).save(tmp_path / "admin.key")
     profile = replace(Profile.of_genesis(genesis), key=tmp_path / "admin.key")
     profile.save(tmp_path / "profile.toml")
@@ -219,7 +219,7 @@ def the_command_makes_a_token_that_works(site: Site, tmp_path: Path) -> None:
     name, key_id, key = told["vkey"].split("+", 2)
     content = b64decode(key)
     assert name == told["origin"] == f"twinledger/{site.chain_id.hex()}"
-    assert content[1:] == site.runner.live.foundation.keys.log.public_key
+    assert content[1:] == site.runner.live.resources.keys.log.public_key
     assert key_id == sha256(name.encode() + b"\n" + content).hexdigest()[:8]
     assert CliRunner().invoke(root, [*words[:2], "nobody", *words[3:]]).exit_code == 1
 

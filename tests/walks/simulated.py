@@ -147,7 +147,7 @@ class Site:
                     again = await self.node.run_until(self.stop)
                     await self.node.close()
                 except BaseException:
-                    self.node.foundation.stores.close()
+                    self.node.resources.stores.close()
                     raise
 
 
@@ -560,7 +560,7 @@ class SimulatedWorld:
         shown = dict[str, tuple[str, int, int]]()
         for site in self.up:
             if site.node is not None:
-                feed, chain = site.node.parts.feed, site.node.foundation.stores.chain
+                feed, chain = site.node.parts.feed, site.node.resources.stores.chain
                 newest = chain.header(feed.height).hash().hex()[:8]
                 shown[site.node_id] = (newest, feed.height, feed.certified_height)
         return shown

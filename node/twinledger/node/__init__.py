@@ -5,7 +5,7 @@ moves values between those cores, the disk, the network and the clients. It neve
 block means. One event loop owns the consensus core and the pool; whatever takes long runs in
 threads besides it (assembly names them all).
 
-Read in this order: main (start and stop), configuration, foundation (what was there before),
+Read in this order: main (start and stop), configuration, resources (what was there before),
 assembly (the parts), running (their tasks), serving (the ports); then the parts: replica (the loop
 around the core), node_records, node_keys and validity (who the nodes are and what they show),
 node_signatures (how they sign votes), shutting_out (whom the operator no longer lets in), ports

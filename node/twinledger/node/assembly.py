@@ -20,7 +20,6 @@ from twinledger.node.certifying.asking import HeadAsking
 from twinledger.node.certifying.divergence import Autopsy
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.certifying.start import note_changes, opening_height, restore_keeper
-from twinledger.node.foundation import Foundation, opened_nodes, opening_term
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
 from twinledger.node.monitoring.disk_watch import DiskWatch
 from twinledger.node.monitoring.duties import Duties
@@ -40,6 +39,7 @@ from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.node_records import usable_certificates
 from twinledger.node.peers.transport import Peer, Transport
 from twinledger.node.peers.vote_signatures import NodeSignatures
+from twinledger.node.resources import Resources, opened_nodes, opening_term
 from twinledger.node.services.watchers import Watchers
 from twinledger.node.snapshots.fetching import SnapshotFetcher
 from twinledger.node.snapshots.taking import SnapshotTaker
@@ -97,10 +97,10 @@ class Parts:
     heads: Heads
 
 
-def assemble(foundation: Foundation, knows: Collection[int] = KNOWN_VERSIONS) -> Parts:
+def assemble(resources: Resources, knows: Collection[int] = KNOWN_VERSIONS) -> Parts:
     """Make the parts of a node that knows these protocol versions and join them; nothing runs."""
-    chain, limits = foundation.stores.chain, foundation.limits
-    settings, chain_id = foundation.configuration, foundation.folder.chain_id
+    chain, limits = resources.stores.chain, resources.limits
+    settings, chain_id = resources.configuration, resources.folder.chain_id
     parent = Parent.of(chain.header(chain.applied_height or 0))
     threads = Threads(
         ThreadPoolExecutor(1, "disk"),
@@ -114,22 +114,22 @@ def assemble(foundation: Foundation, knows: Collection[int] = KNOWN_VERSIONS) ->
     )
     feed: Feed[Any] = Feed(parent.height)
     pool = Pool(settings.pool.max_transactions, settings.pool.max_bytes)
-    replica = _replica(foundation, threads)
+    replica = _replica(resources, threads)
     preparation = Preparation(threads.checks, limits, chain_id)
     proposer = Proposer(
         pool, replica, replica.transport, limits, feed, settings.consensus.max_blocks_in_flight
     )
     submission = Submission(chain, pool, preparation, feed, proposer, limits, parent.time_us)
     reads = ReadHeights(replica)
-    heads = _heads(foundation, replica, threads, feed)
+    heads = _heads(resources, replica, threads, feed)
     chain.check_read = check_read
     chain.certified_height = lambda: max(feed.certified_height, 0)
     proposer.judge, replica.read_answered = submission.judge, reads.answered
-    fetching = SnapshotFetcher(replica, foundation.folder, threads.snapshots, threads.disk)
+    fetching = SnapshotFetcher(replica, resources.folder, threads.snapshots, threads.disk)
     replica.snapshot_offered = fetching.offered
     within_s = settings.consensus.order_within_s
     leader_watch = LeaderWatch(
-        foundation.folder.node_id,
+        resources.folder.node_id,
         replica,
         pool,
         feed,
@@ -147,11 +147,11 @@ def assemble(foundation: Foundation, knows: Collection[int] = KNOWN_VERSIONS) ->
         governor=Governor(
             Judge(chain, chain_id), replica, lambda: feed.certified_height, leader_watch.call
         ),
-        disk_watch=DiskWatch(foundation.folder.disk, replica),
-        duties=Duties(foundation.folder.node_id, replica, pool, feed),
+        disk_watch=DiskWatch(resources.folder.disk, replica),
+        duties=Duties(resources.folder.node_id, replica, pool, feed),
         leader_watch=leader_watch,
         shutting_out=ShuttingOut(
-            foundation.folder.path, foundation.member, foundation.records, replica, chain
+            resources.folder.path, resources.member, resources.records, replica, chain
         ),
         preparation=preparation,
         proposer=proposer,
@@ -163,22 +163,22 @@ def assemble(foundation: Foundation, knows: Collection[int] = KNOWN_VERSIONS) ->
             chain_id,
             parent,
             knows,
-            note_changes(chain, foundation.stores.heads),
+            note_changes(chain, resources.stores.heads),
             pace=proposer.pace,
         ),
         heads=heads,
-        snapshot_taking=_snapshot_taking(foundation, threads, feed),
+        snapshot_taking=_snapshot_taking(resources, threads, feed),
         snapshot_fetching=fetching,
     )
 
 
-def _snapshot_taking(foundation: Foundation, threads: Threads, feed: Feed[Any]) -> SnapshotTaker:
-    chain, folder = foundation.stores.chain, foundation.folder
-    settings, newest = foundation.configuration.storage, folder.snapshots.newest()
+def _snapshot_taking(resources: Resources, threads: Threads, feed: Feed[Any]) -> SnapshotTaker:
+    chain, folder = resources.stores.chain, resources.folder
+    settings, newest = resources.configuration.storage, folder.snapshots.newest()
     return SnapshotTaker(
         chain=chain,
-        log=foundation.stores.log,
-        book=foundation.stores.heads,
+        log=resources.stores.log,
+        book=resources.stores.heads,
         folder=folder.snapshots,
         chain_id=folder.chain_id,
         thread=threads.snapshots,
@@ -191,24 +191,22 @@ def _snapshot_taking(foundation: Foundation, threads: Threads, feed: Feed[Any]) 
     )
 
 
-def _heads(foundation: Foundation, replica: Replica, threads: Threads, feed: Feed[Any]) -> Heads:
-    stores, keeper = foundation.stores, restore_keeper(foundation, replica.clock.now_us)
-    asking = HeadAsking(
-        replica.transport, foundation.hello, keeper.own.origin, threads.certificates
-    )
+def _heads(resources: Resources, replica: Replica, threads: Threads, feed: Feed[Any]) -> Heads:
+    stores, keeper = resources.stores, restore_keeper(resources, replica.clock.now_us)
+    asking = HeadAsking(replica.transport, resources.hello, keeper.own.origin, threads.certificates)
     heads = Heads(
         keeper=keeper,
         book=stores.heads,
         mark=stores.head_mark,
-        name=witness_name(foundation.member, foundation.folder.node_id),
-        signer=foundation.keys.witness,
+        name=witness_name(resources.member, resources.folder.node_id),
+        signer=resources.keys.witness,
         log=stores.log,
         transport=replica.transport,
         leader=lambda: replica.core.leader,
         feed=feed,
         thread=threads.heads,
         checks=threads.certificates,
-        sign_again_s=foundation.configuration.heads.sign_again_s,
+        sign_again_s=resources.configuration.heads.sign_again_s,
         asking=asking,
         set_number=load_consortium(stores.chain).set_number,
         diverged=Autopsy(keeper.own, stores.chain, asking).examine,
@@ -223,38 +221,38 @@ def _heads(foundation: Foundation, replica: Replica, threads: Threads, feed: Fee
     return heads
 
 
-def _replica(foundation: Foundation, threads: Threads) -> Replica:
+def _replica(resources: Resources, threads: Threads) -> Replica:
     replica = Replica(
-        core=_core(foundation),
-        log=foundation.stores.log,
-        transport=_transport(foundation),
+        core=_core(resources),
+        log=resources.stores.log,
+        transport=_transport(resources),
         disk=threads.disk,
-        tick_s=foundation.configuration.consensus.tick_ms / 1000,
-        limits=foundation.limits,
+        tick_s=resources.configuration.consensus.tick_ms / 1000,
+        limits=resources.limits,
     )
     replica.transport.lost = replica.lost
     return replica
 
 
-def _transport(foundation: Foundation) -> Transport:
+def _transport(resources: Resources) -> Transport:
 
     def peer(node_id: NodeId, dialling: Dialling) -> Peer:
         return Peer(
             node_id,
             dialling,
-            hello=foundation.hello,
-            check=lambda hello: foundation.check_greeting(node_id, hello),
+            hello=resources.hello,
+            check=lambda hello: resources.check_greeting(node_id, hello),
         )
 
     transport = Transport(peer)
-    transport.follow(diallings(foundation))
+    transport.follow(diallings(resources))
     return transport
 
 
-def diallings(foundation: Foundation) -> list[tuple[NodeId, Dialling]]:
+def diallings(resources: Resources) -> list[tuple[NodeId, Dialling]]:
     """How every other node is dialled now."""
-    elsewhere, records = foundation.configuration.peers.root, foundation.records
-    own = tuple(records.shown_to_peers(foundation.held.held))
+    elsewhere, records = resources.configuration.peers.root, resources.records
+    own = tuple(records.shown_to_peers(resources.held.held))
 
     def dialling(node: Node) -> Dialling:
         address = elsewhere.get(node.node_id, node.peer_address)
@@ -265,35 +263,35 @@ def diallings(foundation: Foundation) -> list[tuple[NodeId, Dialling]]:
     return [(node.node_id, dialling(node)) for node in records.peers]
 
 
-def _hard_state(foundation: Foundation) -> HardState:
-    stored, arriving = foundation.stores.log.hard_state, foundation.arriving
+def _hard_state(resources: Resources) -> HardState:
+    stored, arriving = resources.stores.log.hard_state, resources.arriving
     opening = opening_term(arriving) if arriving else stored.term
     return stored if stored.term >= opening else HardState(opening, None)
 
 
-def _core(foundation: Foundation) -> Raft:
-    ticks, log = foundation.configuration.consensus, foundation.stores.log
-    applied = foundation.stores.chain.applied_height or 0
-    draw, arriving = random.SystemRandom(), foundation.arriving
+def _core(resources: Resources) -> Raft:
+    ticks, log = resources.configuration.consensus, resources.stores.log
+    applied = resources.stores.chain.applied_height or 0
+    draw, arriving = random.SystemRandom(), resources.arriving
     settings = Settings(
-        node=foundation.folder.node_id,
+        node=resources.folder.node_id,
         next_election_timeout=lambda shortest: draw.randrange(shortest, 2 * shortest),
         election_ticks=ticks.election_ticks,
         heartbeat_ticks=ticks.heartbeat_ticks,
         initial_voters=tuple(node.node_id for _, node in opened_nodes(arriving))
         if arriving
-        else foundation.records.others_later,
+        else resources.records.others_later,
         follow_few=ticks.follow_few,
     )
     return Raft(
         settings,
         log,
-        hard_state=_hard_state(foundation),
-        commit=foundation.stores.committed,
+        hard_state=_hard_state(resources),
+        commit=resources.stores.committed,
         applied=Index(applied),
-        configuration=load_configuration(foundation.stores.chain),
-        verdict=Judge(foundation.stores.chain, foundation.folder.chain_id),
+        configuration=load_configuration(resources.stores.chain),
+        verdict=Judge(resources.stores.chain, resources.folder.chain_id),
         signatures=NodeSignatures(
-            foundation.folder.chain_id, foundation.records, lambda: foundation.held.held
+            resources.folder.chain_id, resources.records, lambda: resources.held.held
         ),
     )

@@ -19,9 +19,9 @@ from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.assembly import Parts, assemble, diallings
 from twinledger.node.configuration import Configuration
-from twinledger.node.foundation import Foundation
 from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.validity import ValidityWatch
+from twinledger.node.resources import Resources
 from twinledger.node.serving import Ports
 from twinledger.node.tiles.answers import Tiles
 from twinledger.storage.disk.failure import OutOfFiles
@@ -39,7 +39,7 @@ logger = logging.getLogger(__name__)
 class Node:
     """A running node."""
 
-    foundation: Foundation
+    resources: Resources
     parts: Parts
     ports: Ports
     tiles: Any = None
@@ -52,7 +52,7 @@ class Node:
 
     def __post_init__(self) -> None:
         """The record names the keys in use, or nothing is known of when it left them."""
-        self._keys_left = KeysLeft(self.foundation.keys)
+        self._keys_left = KeysLeft(self.resources.keys)
 
     @classmethod
     async def start(
@@ -72,20 +72,20 @@ class Node:
             LedgerError: what is wrong with genesis, keys, data or addresses.
             StorageFailure: the disk refused.
         """
-        foundation = Foundation.open(folder, configuration, ask, given)
+        resources = Resources.open(folder, configuration, ask, given)
         try:
-            parts = assemble(foundation, knows)
-            ports = Ports(foundation, parts)
-            node = cls(foundation, parts, ports, _tiles(foundation, parts, ports))
+            parts = assemble(resources, knows)
+            ports = Ports(resources, parts)
+            node = cls(resources, parts, ports, _tiles(resources, parts, ports))
             parts.applier.executed = node._executed
             parts.replica.leadership_changed = node._leadership_changed
             parts.submission.refusing = node._refusal
-            foundation.records.listen(node._records_changed)
+            resources.records.listen(node._records_changed)
             if node.tiles is not None:
                 node.tiles.open()
             await node.ports.open()
         except BaseException:
-            foundation.stores.close()
+            resources.stores.close()
             raise
         logger.info("the node is up", extra={"height": parts.feed.height})
         if configuration.transport.insecure:
@@ -140,7 +140,7 @@ class Node:
         await self.ports.close()
         self.parts.threads.shutdown()
         self.parts.heads.save()
-        self.foundation.stores.close()
+        self.resources.stores.close()
 
     async def _leave(self) -> None:
         """Stop taking transactions and hand over leadership, so that nobody waits for a timeout."""
@@ -151,8 +151,8 @@ class Node:
             await self.parts.replica.hand_over()
 
     async def _keep_house(self) -> None:
-        disk_watch, memory = self.parts.disk_watch, self.foundation.memory
-        validity, records = ValidityWatch(), self.foundation.records
+        disk_watch, memory = self.parts.disk_watch, self.resources.memory
+        validity, records = ValidityWatch(), self.resources.records
         clocks = ClockWatch(self.parts.replica.clock)
         for beat in itertools.count():
             disk_watch.look()
@@ -179,11 +179,11 @@ class Node:
         Not before the head of the block that changed them is certified: the old key is still
         counted on for that one.
         """
-        own, keys = self.foundation.records.own, self.foundation.keys
+        own, keys = self.resources.records.own, self.resources.keys
         if own is None or self._keys_replaced.is_set() or keys.are_of(own):
             return
         try:
-            there = keys.replaced_by(self.foundation.configuration.keys.folder, own)
+            there = keys.replaced_by(self.resources.configuration.keys.folder, own)
         except LedgerError as error:
             logger.warning("a key is unusable", extra={"reason": str(error)})
             return
@@ -195,7 +195,7 @@ class Node:
 
     def _records_changed(self) -> None:
         self._ways_changed.set()
-        self.parts.replica.transport.follow(diallings(self.foundation))
+        self.parts.replica.transport.follow(diallings(self.resources))
 
     async def _keep_ways(self) -> None:
         """Use the transport keys of the folder, as they and the records change."""
@@ -206,9 +206,9 @@ class Node:
             changed = self._ways_changed.is_set()
             self._ways_changed.clear()
             try:
-                if await self.foundation.held.look():
+                if await self.resources.held.look():
                     changed = True
-                    self.parts.replica.transport.follow(diallings(self.foundation))
+                    self.parts.replica.transport.follow(diallings(self.resources))
             except LedgerError as error:
                 logger.warning("a transport key is unusable", extra={"reason": str(error)})
             # Only now: the ports would need another server for the new key.
@@ -220,12 +220,12 @@ class Node:
         leaf = execution.writes.get(CONSORTIUM_KEY)
         consortium = None if leaf is None else Consortium.decode(leaf)
         nodes = None if consortium is None else consortium.peers
-        if consortium is not None and consortium.epoch != self.foundation.ledger_epoch:
+        if consortium is not None and consortium.epoch != self.resources.ledger_epoch:
             logger.info("a new epoch begins", extra={"epoch": consortium.epoch, "height": height})
             self._epoch_opened.set()
-        before = self.foundation.records.own
-        self.foundation.records.executed(height, nodes)
-        self._keys_left.executed(height, before, self.foundation.records.own)
+        before = self.resources.records.own
+        self.resources.records.executed(height, nodes)
+        self._keys_left.executed(height, before, self.resources.records.own)
         await self.parts.submission.executed(execution)
         self.parts.feed.advance(height)
         self.parts.watchers.executed(height, [update.twin_id for update in execution.updates])
@@ -249,14 +249,14 @@ class Node:
         return self.parts.duties.refusal() or self.parts.disk_watch.refusal()
 
 
-def _tiles(foundation: Foundation, parts: Parts, ports: Ports) -> Any:
+def _tiles(resources: Resources, parts: Parts, ports: Ports) -> Any:
     """The port of tiles. Its HTTP server is imported here, and only for a node that has one."""
-    address, records = foundation.configuration.tiles.listen, foundation.records
+    address, records = resources.configuration.tiles.listen, resources.records
     if address is None:
         return None
     part = importlib.import_module("twinledger.node.tiles.server")
-    shown = None if records.insecure else lambda: records.shown(foundation.held.held)
-    tiles = Tiles(foundation.stores.chain, foundation.keys.log, lambda: parts.heads.certificate)
+    shown = None if records.insecure else lambda: records.shown(resources.held.held)
+    tiles = Tiles(resources.stores.chain, resources.keys.log, lambda: parts.heads.certificate)
     return part.TileServer(address, tiles, ports.door, shown, ports.shares.tiles)
 
 

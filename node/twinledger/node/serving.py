@@ -24,10 +24,10 @@ from twinledger.node.calls.handlers import UNREAD_BYTES, certificate, nothing, s
 from twinledger.node.calls.intake import MAX_OPEN_CALLS, Intake
 from twinledger.node.calls.methods import ENTRIES, TRANSACTIONS
 from twinledger.node.clock import Clock
-from twinledger.node.foundation import Foundation
 from twinledger.node.listening.connections import ConnectionWatch, Port
 from twinledger.node.listening.ports import ServedPort, Tls, new_server
 from twinledger.node.open_files import shares_of
+from twinledger.node.resources import Resources
 from twinledger.node.services.consortium_service import ConsortiumService
 from twinledger.node.services.health_service import HealthService
 from twinledger.node.services.ledger_service import LedgerService
@@ -107,19 +107,19 @@ def _peer_intake() -> Intake:
 class Ports:
     """Both servers; open from `open` to `close`."""
 
-    def __init__(self, foundation: Foundation, parts: Parts) -> None:
+    def __init__(self, resources: Resources, parts: Parts) -> None:
         """Register every service; no port is open yet."""
-        self._foundation = foundation
-        addresses = foundation.configuration.listen
-        self.shares = shares = shares_of(foundation.configuration.connections)
+        self._foundation = resources
+        addresses = resources.configuration.listen
+        self.shares = shares = shares_of(resources.configuration.connections)
         for_clients = Port.at("clients", addresses.client, shares.clients, shares.address_percent)
         for_peers = Port.at(
             "peers", addresses.peer, shares.peers, shares.address_percent, for_nodes=True
         )
-        self.connections = ConnectionWatch((for_clients, for_peers), foundation.records.note_flood)
+        self.connections = ConnectionWatch((for_clients, for_peers), resources.records.note_flood)
         let_in = self.connections.let_in
-        self.door = door = _door(foundation, parts.replica.clock)
-        services = _client_services(foundation, parts, self.connections)
+        self.door = door = _door(resources, parts.replica.clock)
+        services = _client_services(resources, parts, self.connections)
         files = [*services, reflection_pb2.DESCRIPTOR, health_pb2.DESCRIPTOR]
         names = [_service(file).full_name for file in files]
         services[reflection_pb2.DESCRIPTOR] = Reflection(ReflectionServicer(names))
@@ -135,7 +135,7 @@ class Ports:
         client_handlers.append(
             service_handler(health, self._health, _health_intake(), _still_a_stranger)
         )
-        peer_service = _peer_service(foundation, parts)
+        peer_service = _peer_service(resources, parts)
         peer_handler = service_handler(
             _service(peer_service_pb2.DESCRIPTOR),
             peer_service,
@@ -244,15 +244,15 @@ def _service(file: FileDescriptor) -> ServiceDescriptor:
     return service
 
 
-def _door(foundation: Foundation, clock: Clock) -> Door:
-    folder = foundation.folder
+def _door(resources: Resources, clock: Clock) -> Door:
+    folder = resources.folder
     return Door(
-        foundation.stores.chain,
+        resources.stores.chain,
         folder.chain_id,
         folder.node_id,
-        foundation.member,
+        resources.member,
         clock,
-        known_height=foundation.records.known_height,
+        known_height=resources.records.known_height,
     )
 
 
@@ -271,12 +271,12 @@ class Reflection:
 
 
 def _client_services(
-    foundation: Foundation, parts: Parts, connections: ConnectionWatch
+    resources: Resources, parts: Parts, connections: ConnectionWatch
 ) -> dict[FileDescriptor, object]:
-    chain = foundation.stores.chain
-    chain_id = foundation.folder.chain_id
+    chain = resources.stores.chain
+    chain_id = resources.folder.chain_id
     paths = ChangePaths(
-        foundation.stores.heads, foundation.genesis.body, partial(find_endorsement, chain)
+        resources.stores.heads, resources.genesis.body, partial(find_endorsement, chain)
     )
     return {
         ledger_service_pb2.DESCRIPTOR: LedgerService(
@@ -294,8 +294,8 @@ def _client_services(
         ),
         consortium_service_pb2.DESCRIPTOR: ConsortiumService(chain, chain_id),
         operator_service_pb2.DESCRIPTOR: OperatorService(
-            foundation.folder.node_id,
-            foundation.member,
+            resources.folder.node_id,
+            resources.member,
             chain_id,
             parts.replica,
             chain,
@@ -305,34 +305,34 @@ def _client_services(
             parts.leader_watch,
             parts.shutting_out,
             parts.feed,
-            foundation.records,
+            resources.records,
             connections,
             parts.heads,
-            _backing_up(foundation),
+            _backing_up(resources),
             started_s=time.monotonic(),
         ),
     }
 
 
-def _backing_up(foundation: Foundation) -> BackupSender:
-    folder = foundation.folder
-    return BackupSender(foundation.stores, folder.snapshots, folder.genesis)
+def _backing_up(resources: Resources) -> BackupSender:
+    folder = resources.folder
+    return BackupSender(resources.stores, folder.snapshots, folder.genesis)
 
 
-def _peer_service(foundation: Foundation, parts: Parts) -> PeerService:
+def _peer_service(resources: Resources, parts: Parts) -> PeerService:
     return PeerService(
-        foundation.hello,
-        foundation.folder.node_id,
-        foundation.folder.chain_id,
-        foundation.check_greeting,
+        resources.hello,
+        resources.folder.node_id,
+        resources.folder.chain_id,
+        resources.check_greeting,
         parts.replica,
         parts.submission,
         parts.preparation,
-        foundation.limits,
-        foundation.records,
-        foundation.folder.snapshots,
+        resources.limits,
+        resources.records,
+        resources.folder.snapshots,
         parts.heads,
-        ProofAnswers(foundation.stores.chain, foundation.stores.heads),
+        ProofAnswers(resources.stores.chain, resources.stores.heads),
         parts.leader_watch.received,
         parts.threads.peers,
         parts.readers,

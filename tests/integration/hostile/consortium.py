@@ -101,7 +101,7 @@ class Honest:
 
     def outcomes(self, height: int) -> list[str]:
         """What became of the transactions of a block: COMMITTED, or the code of the error."""
-        block = self.node.foundation.stores.chain.block(height)
+        block = self.node.resources.stores.chain.block(height)
         codes = {refusal.index: refusal.code for refusal in block.refusals}
         receipts = map(Receipt.decode, block.receipts)
         return [codes.get(index, str(each.outcome)) for index, each in enumerate(receipts)]

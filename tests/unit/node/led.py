@@ -29,9 +29,9 @@ from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.turns import Account
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.transport import Peer, Transport
-from twinledger.node.turns import Account
 from twinledger.simulation.signing import SimulatedSignatures
 from twinledger.v1.peer_service_pb2 import ClockSignal, PeerHello
 

@@ -15,7 +15,7 @@ from twinledger.consortium.witnesses import WitnessSet, witness_set
 from twinledger.execution.results import Execution
 from twinledger.ledger.heads.checkpoint import origin_of
 from twinledger.ledger.heads.evidence import decode_evidence
-from twinledger.node.foundation import Foundation
+from twinledger.node.resources import Resources
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.heads.book import HeadBook
 from twinledger.storage.heads.records import size_of
@@ -23,18 +23,18 @@ from twinledger.storage.heads.records import size_of
 logger = logging.getLogger(__name__)
 
 
-def restore_keeper(foundation: Foundation, now_us: Callable[[], int]) -> HeadKeeper:
+def restore_keeper(resources: Resources, now_us: Callable[[], int]) -> HeadKeeper:
     """Return the state machine as it was.
 
     Raises:
         LedgerError: DIVERGED.
     """
-    stores, consortium = foundation.stores, load_consortium(foundation.stores.chain)
-    origin = origin_of(foundation.folder.chain_id, consortium.epoch)
+    stores, consortium = resources.stores, load_consortium(resources.stores.chain)
+    origin = origin_of(resources.folder.chain_id, consortium.epoch)
     own = OwnHeads(origin, stores.chain.trees, (stores.chain.applied_height or 0) + 1)
     mark = stores.head_mark.mark if stores.head_mark is not None else None
-    owned = mark is not None and mark.key == foundation.keys.witness.public_key
-    begun, after = _beginning(stores.chain, consortium.epoch, foundation.genesis.consortium)
+    owned = mark is not None and mark.key == resources.keys.witness.public_key
+    begun, after = _beginning(stores.chain, consortium.epoch, resources.genesis.consortium)
     newest = _newest(stores.heads, origin)
     first, changes = open_changes(stores.heads, witness_set(begun), after)
     certificates = ((size, stores.heads.change(size)) for size, _ in changes)

@@ -20,7 +20,7 @@ from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.turns import Account, Turns
+from twinledger.node.ordering.turns import Account, Turns
 
 RETRY_AFTER_FULL_US: Final = 200_000
 WORK_MAX: Final = 5_000_000

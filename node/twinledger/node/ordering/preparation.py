@@ -21,7 +21,7 @@ from weakref import ref
 
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.ledger.limits import Limits
-from twinledger.node.turns import Account, Turns
+from twinledger.node.ordering.turns import Account, Turns
 
 CHUNK = 32
 """Transactions a thread takes at a time at most: enough to make the hand-over cheap."""

@@ -32,8 +32,8 @@ from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
+from twinledger.node.ordering.turns import Account
 from twinledger.node.pieces import in_pieces
-from twinledger.node.turns import Account
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 

@@ -14,12 +14,12 @@ from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Standing, Submission, settled
+from twinledger.node.ordering.turns import Account
 from twinledger.node.pieces import in_pieces
 from twinledger.node.services.evidence_answers import evidence_response
 from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, error_message, status_message
-from twinledger.node.turns import Account
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import READ_ALL

@@ -18,7 +18,7 @@ from twinledger.node.monitoring.order_alarm import OrderAlarm
 from twinledger.node.monitoring.repeat_alarm import RepeatAlarm
 from twinledger.node.ordering.pool import Pending
 from twinledger.node.ordering.replica import Withheld
-from twinledger.node.turns import Account
+from twinledger.node.ordering.turns import Account
 from twinledger.v1.peer_service_pb2 import LeadershipCall
 
 WITHIN_S = 10.0

@@ -25,8 +25,8 @@ from twinledger.node.ordering.preparation import (
     Preparation,
 )
 from twinledger.node.ordering.submission import Submission
+from twinledger.node.ordering.turns import Account
 from twinledger.node.services.outcomes import Outcomes
-from twinledger.node.turns import Account
 
 CALLER = Account("a", "a/device")
 

@@ -15,7 +15,7 @@ from twinledger.ledger.wire import read_message
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.submission import Expired, Outcome, Settled, Submission
-from twinledger.node.turns import Account
+from twinledger.node.ordering.turns import Account
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 

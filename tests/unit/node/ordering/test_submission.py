@@ -22,7 +22,7 @@ from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.submission import Expired, Submission, Waiting
-from twinledger.node.turns import Account
+from twinledger.node.ordering.turns import Account
 
 CALLER = Account("a", "a/device")
 

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from twinledger.node.turns import Account, Turns
+from twinledger.node.ordering.turns import Account, Turns
 
 TURN = 10
 CROWD, HONEST = Account("crowd", "device"), Account("honest", "device")

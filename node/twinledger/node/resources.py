@@ -33,7 +33,7 @@ Nodes: TypeAlias = Sequence[tuple[MemberName, NodeRecord]]
 
 
 @dataclass(frozen=True, slots=True)
-class Foundation:
+class Resources:
     """Everything that was there before the node, checked against each other."""
 
     folder: DataFolder
