@@ -1,18 +1,23 @@
-"""Puts the working parts of a node together. The only file that knows all of them."""
+"""Step 2 of a node's start: builds the working parts and routes the events between them.
 
+No part knows the parts above it. A part that must notify one takes a callback in its constructor,
+and every callback leads to a method of `Parts`. Those methods show what each event sets off.
+"""
+
+import logging
 import os
 import random
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, fields
 from typing import Any
 
-from twinledger.consensus import HardState, Index, NodeId, Raft, Settings
+from twinledger.consensus import HardState, Index, NodeId, Raft, Settings, SnapshotToInstall
 from twinledger.consortium.governed import load_configuration
+from twinledger.consortium.heads import HeadKeeper
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.nodes import Node, witness_name
-from twinledger.consortium.protocol import KNOWN_VERSIONS
-from twinledger.execution.results import Parent
+from twinledger.execution.results import Execution, Parent
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of
 from twinledger.node.calls.readers import THREADS as READERS
 from twinledger.node.calls.readers import Readers, check_read
@@ -21,232 +26,282 @@ from twinledger.node.certifying.divergence import Autopsy
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.certifying.start import note_changes, opening_height, restore_keeper
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
+from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.disk_watch import DiskWatch
 from twinledger.node.monitoring.duties import Duties
 from twinledger.node.monitoring.leader_watch import LeaderWatch
+from twinledger.node.monitoring.monitors import Monitors
 from twinledger.node.monitoring.order_alarm import OrderAlarm
 from twinledger.node.monitoring.shutting_out import ShuttingOut
 from twinledger.node.ordering.applier import Applier
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.governor import Governor, Judge
-from twinledger.node.ordering.pool import Pool
+from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.reads import ReadHeights
-from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.replica import Replica, ReplicaCallbacks
 from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.node_records import usable_certificates
-from twinledger.node.peers.transport import Peer, Transport
+from twinledger.node.peers.transport import PeerCallbacks, Transport
 from twinledger.node.peers.vote_signatures import NodeSignatures
 from twinledger.node.resources import Resources, opened_nodes, opening_term
 from twinledger.node.services.watchers import Watchers
 from twinledger.node.snapshots.fetching import SnapshotFetcher
 from twinledger.node.snapshots.taking import SnapshotTaker
 
+logger = logging.getLogger(__name__)
 
-@dataclass(frozen=True, slots=True)
+
 class Threads:
-    """What works beside the event loop."""
+    """The thread pools that work beside the event loop."""
 
-    disk: ThreadPoolExecutor
-    """One thread: the log is written in order."""
-    execution: ThreadPoolExecutor
-    """One thread: blocks are executed in order."""
-    checks: ThreadPoolExecutor
-    """A thread for each core: signatures of transactions."""
-    certificates: ThreadPoolExecutor
-    """A few threads: signatures of heads, which wait for nothing that clients bring."""
-    snapshots: ThreadPoolExecutor
-    """One thread: snapshots are taken, and made a chain of, one after the other."""
-    heads: ThreadPoolExecutor
-    """One thread: heads are signed and kept in order."""
-    peers: ThreadPoolExecutor
-    """One thread: large messages of other nodes are read."""
-    reads: ThreadPoolExecutor
-    """A few threads: what callers ask for."""
+    def __init__(self) -> None:
+        """Creates the pools. Where there is one thread, the order of the work matters."""
+        self.disk = ThreadPoolExecutor(1, "disk")
+        """Writes the log."""
+        self.execution = ThreadPoolExecutor(1, "execution")
+        """Executes blocks."""
+        self.checks = ThreadPoolExecutor(max(2, os.cpu_count() or 1), "signatures")
+        """Checks the signatures of transactions."""
+        self.certificates = ThreadPoolExecutor(2, "certificates")
+        """Checks the signatures of heads, which must not queue behind the work of clients."""
+        self.snapshots = ThreadPoolExecutor(1, "snapshots")
+        """Takes snapshots, and builds a chain from a fetched one."""
+        self.heads = ThreadPoolExecutor(1, "heads")
+        """Signs and stores heads."""
+        self.peers = ThreadPoolExecutor(1, "peers")
+        """Decodes large messages of other nodes."""
+        self.reads = ThreadPoolExecutor(READERS, "reads")
+        """Reads the chain for callers."""
 
     def shutdown(self) -> None:
-        """End all threads when their work is done."""
-        for each in fields(self):
-            getattr(self, each.name).shutdown()
+        """Ends all threads once their work is done."""
+        for pool in vars(self).values():
+            pool.shutdown()
 
 
-@dataclass(frozen=True, slots=True)
 class Parts:
-    """The working parts of a node."""
+    """The working parts of a node. Nothing runs until `running.Node` starts their tasks."""
 
-    threads: Threads
-    feed: Feed[Any]
-    pool: Pool
-    replica: Replica
-    reads: ReadHeights
-    readers: Readers
-    watchers: Watchers
-    governor: Governor
-    disk_watch: DiskWatch
-    duties: Duties
-    leader_watch: LeaderWatch
-    shutting_out: ShuttingOut
-    preparation: Preparation
-    proposer: Proposer
-    submission: Submission
-    applier: Applier
-    snapshot_taking: SnapshotTaker
-    snapshot_fetching: SnapshotFetcher
-    heads: Heads
+    def __init__(self, resources: Resources, protocol_versions: Collection[int]) -> None:
+        """Builds the parts, each from those built before it."""
+        self._resources = resources
+        self.stopping = False
+        """Whether the node is shutting down, and so accepts no more transactions."""
+        chain, folder = resources.stores.chain, resources.folder
+        parent = Parent.of(chain.header(chain.applied_height or 0))
+        self.threads = threads = Threads()
+        self.feed: Feed[Any] = Feed(parent.height)
+        self.readers = Readers(threads.reads)
+        self.watchers = Watchers()
+        chain.check_read = check_read
+        chain.certified_height = self._certified_height
 
+        transport = self._build_transport()
+        keeper = restore_keeper(resources, transport.clock.now_us)
+        self.replica = replica = self._build_replica(transport, keeper)
+        self.reads = ReadHeights(replica)
+        self.heads = self._build_heads(keeper)
 
-def assemble(resources: Resources, knows: Collection[int] = KNOWN_VERSIONS) -> Parts:
-    """Make the parts of a node that knows these protocol versions and join them; nothing runs."""
-    chain, limits = resources.stores.chain, resources.limits
-    settings, chain_id = resources.configuration, resources.folder.chain_id
-    parent = Parent.of(chain.header(chain.applied_height or 0))
-    threads = Threads(
-        ThreadPoolExecutor(1, "disk"),
-        ThreadPoolExecutor(1, "execution"),
-        ThreadPoolExecutor(max(2, os.cpu_count() or 1), "signatures"),
-        ThreadPoolExecutor(2, "certificates"),
-        ThreadPoolExecutor(1, "snapshots"),
-        ThreadPoolExecutor(1, "heads"),
-        ThreadPoolExecutor(1, "peers"),
-        ThreadPoolExecutor(READERS, "reads"),
-    )
-    feed: Feed[Any] = Feed(parent.height)
-    pool = Pool(settings.pool.max_transactions, settings.pool.max_bytes)
-    replica = _replica(resources, threads)
-    preparation = Preparation(threads.checks, limits, chain_id)
-    proposer = Proposer(
-        pool, replica, replica.transport, limits, feed, settings.consensus.max_blocks_in_flight
-    )
-    submission = Submission(chain, pool, preparation, feed, proposer, limits, parent.time_us)
-    reads = ReadHeights(replica)
-    heads = _heads(resources, replica, threads, feed)
-    chain.check_read = check_read
-    chain.certified_height = lambda: max(feed.certified_height, 0)
-    proposer.judge, replica.read_answered = submission.judge, reads.answered
-    fetching = SnapshotFetcher(replica, resources.folder, threads.snapshots, threads.disk)
-    replica.snapshot_offered = fetching.offered
-    within_s = settings.consensus.order_within_s
-    leader_watch = LeaderWatch(
-        resources.folder.node_id,
-        replica,
-        pool,
-        feed,
-        OrderAlarm(within_s),
-        ClockAlarm(int(within_s * 1_000_000)),
-    )
-    return Parts(
-        threads=threads,
-        feed=feed,
-        pool=pool,
-        replica=replica,
-        reads=reads,
-        readers=Readers(threads.reads),
-        watchers=Watchers(),
-        governor=Governor(
-            Judge(chain, chain_id), replica, lambda: feed.certified_height, leader_watch.call
-        ),
-        disk_watch=DiskWatch(resources.folder.disk, replica),
-        duties=Duties(resources.folder.node_id, replica, pool, feed),
-        leader_watch=leader_watch,
-        shutting_out=ShuttingOut(
-            resources.folder.path, resources.member, resources.records, replica, chain
-        ),
-        preparation=preparation,
-        proposer=proposer,
-        submission=submission,
-        applier=Applier(
-            chain,
-            preparation,
-            threads.execution,
-            chain_id,
-            parent,
-            knows,
-            note_changes(chain, resources.stores.heads),
-            pace=proposer.pace,
-        ),
-        heads=heads,
-        snapshot_taking=_snapshot_taking(resources, threads, feed),
-        snapshot_fetching=fetching,
-    )
+        limits = resources.configuration.pool
+        self.pool = Pool(limits.max_transactions, limits.max_bytes)
+        self.preparation = Preparation(threads.checks, resources.limits, folder.chain_id)
+        self.proposer = self._build_proposer()
+        self.submission = self._build_submission(parent)
+        self.applier = self._build_applier(parent, protocol_versions)
 
+        self.monitors = self._build_monitors()
+        self.governor = Governor(
+            judge=Judge(chain, folder.chain_id),
+            replica=replica,
+            certified_height=lambda: self.feed.certified_height,
+            call_for_another=self.monitors.leader.call,
+        )
+        self.snapshot_taker = self._build_snapshot_taker()
+        self.snapshot_fetcher = SnapshotFetcher(replica, folder, threads.snapshots, threads.disk)
 
-def _snapshot_taking(resources: Resources, threads: Threads, feed: Feed[Any]) -> SnapshotTaker:
-    chain, folder = resources.stores.chain, resources.folder
-    settings, newest = resources.configuration.storage, folder.snapshots.newest()
-    return SnapshotTaker(
-        chain=chain,
-        log=resources.stores.log,
-        book=resources.stores.heads,
-        folder=folder.snapshots,
-        chain_id=folder.chain_id,
-        thread=threads.snapshots,
-        disk=threads.disk,
-        execution=threads.execution,
-        every=settings.snapshot_every,
-        keep_blocks=settings.keep_blocks,
-        certified=lambda: max(feed.certified_height, 0),
-        newest=newest.manifest if newest else None,
-    )
+    # Events.
 
+    async def executed(self, execution: Execution) -> None:
+        """Notifies the parts of a block that was executed and stored."""
+        height = execution.header.height
+        await self.submission.executed(execution)
+        self.feed.advance(height)
+        self.watchers.executed(height, [update.twin_id for update in execution.updates])
+        self.heads.executed(execution)
+        self.monitors.leader.executed(execution)
+        self.replica.applied(Index(height))
+        self.proposer.wake()
 
-def _heads(resources: Resources, replica: Replica, threads: Threads, feed: Feed[Any]) -> Heads:
-    stores, keeper = resources.stores, restore_keeper(resources, replica.clock.now_us)
-    asking = HeadAsking(replica.transport, resources.hello, keeper.own.origin, threads.certificates)
-    heads = Heads(
-        keeper=keeper,
-        book=stores.heads,
-        mark=stores.head_mark,
-        name=witness_name(resources.member, resources.folder.node_id),
-        signer=resources.keys.witness,
-        log=stores.log,
-        transport=replica.transport,
-        leader=lambda: replica.core.leader,
-        feed=feed,
-        thread=threads.heads,
-        checks=threads.certificates,
-        sign_again_s=resources.configuration.heads.sign_again_s,
-        asking=asking,
-        set_number=load_consortium(stores.chain).set_number,
-        diverged=Autopsy(keeper.own, stores.chain, asking).examine,
-    )
-    opening = opening_height(stores.chain, epoch_of(keeper.own.origin))
-    if heads.certificate is not None:
-        feed.certify(heads.certificate.checkpoint.height)
-    elif opening is not None:
-        feed.certify(opening - 1)  # by those who were there before
-    replica.written, replica.transport.greeted = heads.written, heads.greeted
-    replica.agreed_size = keeper.gathering.agreed_size
-    return heads
+    def _messages_lost(self, peer: NodeId) -> None:
+        self.replica.lost(peer)
 
+    def _peer_greeted(self, peer: NodeId) -> None:
+        self.heads.greeted(peer)
 
-def _replica(resources: Resources, threads: Threads) -> Replica:
-    replica = Replica(
-        core=_core(resources),
-        log=resources.stores.log,
-        transport=_transport(resources),
-        disk=threads.disk,
-        tick_s=resources.configuration.consensus.tick_ms / 1000,
-        limits=resources.limits,
-    )
-    replica.transport.lost = replica.lost
-    return replica
+    def _leadership_changed(self) -> None:
+        core = self.replica.core
+        fields = {"term": core.term, "leader": core.leader, "role": str(core.role)}
+        logger.info("leadership", extra=fields)
+        self.proposer.wake()
 
+    def _read_answered(self, context: bytes, index: Index | None) -> None:
+        self.reads.answered(context, index)
 
-def _transport(resources: Resources) -> Transport:
+    def _snapshot_offered(self, offer: SnapshotToInstall) -> None:
+        self.snapshot_fetcher.offered(offer)
 
-    def peer(node_id: NodeId, dialling: Dialling) -> Peer:
-        return Peer(
-            node_id,
-            dialling,
+    def _log_written(self) -> None:
+        self.heads.written()
+
+    async def _leader_refused(self, refused: Sequence[Pending]) -> None:
+        await self.submission.judge(refused)
+
+    def _refusal(self) -> LedgerError | None:
+        return LedgerError(Code.STOPPING) if self.stopping else self.monitors.refusal()
+
+    def _certified_height(self) -> int:
+        return max(self.feed.certified_height, 0)
+
+    # Construction.
+
+    def _build_transport(self) -> Transport:
+        resources = self._resources
+        callbacks = PeerCallbacks(
             hello=resources.hello,
-            check=lambda hello: resources.check_greeting(node_id, hello),
+            check_greeting=resources.check_greeting,
+            describe_certificate=resources.records.whose,
+            lost=self._messages_lost,
+            greeted=self._peer_greeted,
+        )
+        transport = Transport(callbacks)
+        transport.follow(diallings(resources))
+        return transport
+
+    def _build_replica(self, transport: Transport, keeper: HeadKeeper) -> Replica:
+        resources = self._resources
+        return Replica(
+            core=_core(resources),
+            log=resources.stores.log,
+            transport=transport,
+            disk=self.threads.disk,
+            tick_s=resources.configuration.consensus.tick_ms / 1000,
+            limits=resources.limits,
+            callbacks=ReplicaCallbacks(
+                leadership_changed=self._leadership_changed,
+                read_answered=self._read_answered,
+                snapshot_offered=self._snapshot_offered,
+                written=self._log_written,
+                agreed_size=keeper.gathering.agreed_size,
+            ),
         )
 
-    transport = Transport(peer)
-    transport.follow(diallings(resources))
-    return transport
+    def _build_heads(self, keeper: HeadKeeper) -> Heads:
+        resources, stores, threads = self._resources, self._resources.stores, self.threads
+        transport = self.replica.transport
+        asking = HeadAsking(transport, resources.hello, keeper.own.origin, threads.certificates)
+        heads = Heads(
+            keeper=keeper,
+            book=stores.heads,
+            mark=stores.head_mark,
+            name=witness_name(resources.member, resources.folder.node_id),
+            signer=resources.keys.witness,
+            log=stores.log,
+            transport=transport,
+            leader=lambda: self.replica.core.leader,
+            feed=self.feed,
+            thread=threads.heads,
+            checks=threads.certificates,
+            sign_again_s=resources.configuration.heads.sign_again_s,
+            asking=asking,
+            set_number=load_consortium(stores.chain).set_number,
+            diverged=Autopsy(keeper.own, stores.chain, asking).examine,
+        )
+        opening = opening_height(stores.chain, epoch_of(keeper.own.origin))
+        if heads.certificate is not None:
+            self.feed.certify(heads.certificate.checkpoint.height)
+        elif opening is not None:
+            self.feed.certify(opening - 1)  # by the witnesses of the previous epoch
+        return heads
+
+    def _build_proposer(self) -> Proposer:
+        return Proposer(
+            pool=self.pool,
+            replica=self.replica,
+            limits=self._resources.limits,
+            feed=self.feed,
+            max_blocks_in_flight=self._resources.configuration.consensus.max_blocks_in_flight,
+            judge=self._leader_refused,
+        )
+
+    def _build_submission(self, parent: Parent) -> Submission:
+        return Submission(
+            chain=self._resources.stores.chain,
+            pool=self.pool,
+            preparation=self.preparation,
+            feed=self.feed,
+            proposer=self.proposer,
+            limits=self._resources.limits,
+            block_time_us=parent.time_us,
+            refusing=self._refusal,
+        )
+
+    def _build_applier(self, parent: Parent, protocol_versions: Collection[int]) -> Applier:
+        stores = self._resources.stores
+        return Applier(
+            chain=stores.chain,
+            preparation=self.preparation,
+            thread=self.threads.execution,
+            chain_id=self._resources.folder.chain_id,
+            parent=parent,
+            knows=protocol_versions,
+            before_store=note_changes(stores.chain, stores.heads),
+            pace=self.proposer.pace,
+        )
+
+    def _build_monitors(self) -> Monitors:
+        resources, folder, replica = self._resources, self._resources.folder, self.replica
+        within_s = resources.configuration.consensus.order_within_s
+        return Monitors(
+            disk=DiskWatch(folder.disk, replica),
+            clocks=ClockWatch(replica.clock),
+            duties=Duties(folder.node_id, replica, self.pool, self.feed),
+            leader=LeaderWatch(
+                node_id=folder.node_id,
+                replica=replica,
+                pool=self.pool,
+                feed=self.feed,
+                alarm=OrderAlarm(within_s),
+                clock=ClockAlarm(int(within_s * 1_000_000)),
+            ),
+            shutting_out=ShuttingOut(
+                folder=folder.path,
+                member=resources.member,
+                records=resources.records,
+                replica=replica,
+                chain=resources.stores.chain,
+            ),
+        )
+
+    def _build_snapshot_taker(self) -> SnapshotTaker:
+        stores, folder = self._resources.stores, self._resources.folder
+        settings, newest = self._resources.configuration.storage, folder.snapshots.newest()
+        return SnapshotTaker(
+            chain=stores.chain,
+            log=stores.log,
+            book=stores.heads,
+            folder=folder.snapshots,
+            chain_id=folder.chain_id,
+            thread=self.threads.snapshots,
+            disk=self.threads.disk,
+            execution=self.threads.execution,
+            every=settings.snapshot_every,
+            keep_blocks=settings.keep_blocks,
+            certified=self._certified_height,
+            newest=newest.manifest if newest else None,
+        )
 
 
 def diallings(resources: Resources) -> list[tuple[NodeId, Dialling]]:
@@ -258,7 +313,7 @@ def diallings(resources: Resources) -> list[tuple[NodeId, Dialling]]:
         address = elsewhere.get(node.node_id, node.peer_address)
         if records.insecure:
             return Dialling(address, None)
-        return Dialling(address, usable_certificates(node), own, records.whose)
+        return Dialling(address, usable_certificates(node), own)
 
     return [(node.node_id, dialling(node)) for node in records.peers]
 

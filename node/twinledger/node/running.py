@@ -9,18 +9,15 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
-from twinledger.consensus import Index
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.node_keys import KeysLeft
 from twinledger.credentials.profile import Profile
 from twinledger.execution.results import Execution
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.assembly import Parts, assemble, diallings
+from twinledger.ledger.errors import LedgerError
+from twinledger.node.assembly import Parts, diallings
 from twinledger.node.configuration import Configuration
-from twinledger.node.monitoring.clock_watch import ClockWatch
-from twinledger.node.monitoring.validity import ValidityWatch
 from twinledger.node.resources import Resources
 from twinledger.node.serving import Ports
 from twinledger.node.tiles.answers import Tiles
@@ -44,7 +41,6 @@ class Node:
     ports: Ports
     tiles: Any = None
     """The port of the history tree's tiles, where the operator has given one."""
-    _stopping: bool = False
     _keys_replaced: asyncio.Event = field(default_factory=asyncio.Event)
     _keys_left: KeysLeft = field(init=False)
     _ways_changed: asyncio.Event = field(default_factory=asyncio.Event)
@@ -74,12 +70,9 @@ class Node:
         """
         resources = Resources.open(folder, configuration, ask, given)
         try:
-            parts = assemble(resources, knows)
+            parts = Parts(resources, knows)
             ports = Ports(resources, parts)
             node = cls(resources, parts, ports, _tiles(resources, parts, ports))
-            parts.applier.executed = node._executed
-            parts.replica.leadership_changed = node._leadership_changed
-            parts.submission.refusing = node._refusal
             resources.records.listen(node._records_changed)
             if node.tiles is not None:
                 node.tiles.open()
@@ -108,21 +101,23 @@ class Node:
         async with asyncio.TaskGroup() as group:
             tasks = [
                 group.create_task(parts.replica.run(), name="replica"),
-                group.create_task(parts.applier.run(parts.replica.committed), name="applier"),
+                group.create_task(
+                    parts.applier.run(parts.replica.committed, self._executed), name="applier"
+                ),
                 group.create_task(parts.proposer.run(), name="forwarder"),
                 group.create_task(parts.replica.transport.run(), name="transport"),
                 group.create_task(parts.heads.run(), name="heads"),
-                group.create_task(parts.leader_watch.run(), name="leader watch"),
+                group.create_task(parts.monitors.leader.run(), name="leader watch"),
                 group.create_task(self._keep_house(), name="housekeeping"),
                 group.create_task(self._keep_ways(), name="ways to peers"),
-                group.create_task(parts.snapshot_taking.run(), name="snapshots"),
-                group.create_task(parts.snapshot_fetching.run(), name="snapshot fetching"),
+                group.create_task(parts.snapshot_taker.run(), name="snapshots"),
+                group.create_task(parts.snapshot_fetcher.run(), name="snapshot fetching"),
                 group.create_task(self.ports.connections.run(), name="connections"),
                 group.create_task(self.ports.keep_credentials(), name="credentials of ports"),
             ]
             if self.tiles is not None:
                 tasks.append(group.create_task(self.tiles.run(), name="tiles"))
-            switched = parts.snapshot_fetching.switched
+            switched = parts.snapshot_fetcher.switched
             await _first_of(stop, switched, self._epoch_opened, self._keys_replaced)
             anew = switched.is_set() or self._epoch_opened.is_set()
             if not anew:
@@ -145,26 +140,19 @@ class Node:
     async def _leave(self) -> None:
         """Stop taking transactions and hand over leadership, so that nobody waits for a timeout."""
         logger.info("the node stops")
-        self._stopping = True
+        self.parts.stopping = True
         self.ports.leave()
         if self.parts.replica.leads:
             await self.parts.replica.hand_over()
 
     async def _keep_house(self) -> None:
-        disk_watch, memory = self.parts.disk_watch, self.resources.memory
-        validity, records = ValidityWatch(), self.resources.records
-        clocks = ClockWatch(self.parts.replica.clock)
+        parts, memory = self.parts, self.resources.memory
         for beat in itertools.count():
-            disk_watch.look()
-            clocks.look()
-            if not records.insecure:
-                validity.look(records.own, self.parts.replica.clock.now_us())
-            self.parts.replica.note_acknowledged(memory)
-            self.parts.duties.look()
-            self.parts.governor.step()
-            self.parts.shutting_out.look()
+            parts.monitors.look(self.resources.records, parts.replica.clock.now_us())
+            parts.replica.note_acknowledged(memory)
+            parts.governor.step()
             self._look_for_keys()
-            if beat % _SAVE_MEMORY_EVERY == 0 and not disk_watch.low:
+            if beat % _SAVE_MEMORY_EVERY == 0 and not parts.monitors.disk.low:
                 try:
                     memory.save()
                 except OutOfFiles as failure:  # what is not saved is saved the next time
@@ -226,27 +214,8 @@ class Node:
         before = self.resources.records.own
         self.resources.records.executed(height, nodes)
         self._keys_left.executed(height, before, self.resources.records.own)
-        await self.parts.submission.executed(execution)
-        self.parts.feed.advance(height)
-        self.parts.watchers.executed(height, [update.twin_id for update in execution.updates])
+        await self.parts.executed(execution)
         self.ports.executed(execution.writes)
-        self.parts.heads.executed(execution)
-        self.parts.leader_watch.executed(execution)
-        self.parts.replica.applied(Index(height))
-        self.parts.proposer.wake()
-
-    def _leadership_changed(self) -> None:
-        core = self.parts.replica.core
-        logger.info(
-            "leadership",
-            extra={"term": core.term, "leader": core.leader, "role": str(core.role)},
-        )
-        self.parts.proposer.wake()
-
-    def _refusal(self) -> LedgerError | None:
-        if self._stopping:
-            return LedgerError(Code.STOPPING)
-        return self.parts.duties.refusal() or self.parts.disk_watch.refusal()
 
 
 def _tiles(resources: Resources, parts: Parts, ports: Ports) -> Any:

@@ -4,6 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from tests.unit.consensus.cluster import quorum_proof
+from tests.unit.node.callbacks import peer_callbacks, replica_callbacks
 from tests.unit.node.empty_log import GENESIS, EmptyLog
 from twinledger.consensus import (
     Append,
@@ -31,9 +32,9 @@ from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.turns import Account
 from twinledger.node.peers.dialling import Dialling
-from twinledger.node.peers.transport import Peer, Transport
+from twinledger.node.peers.transport import Transport
 from twinledger.simulation.signing import SimulatedSignatures
-from twinledger.v1.peer_service_pb2 import ClockSignal, PeerHello
+from twinledger.v1.peer_service_pb2 import ClockSignal
 
 ME, BEFORE = NodeId("me"), NodeId("before")
 TICKS = 10
@@ -60,12 +61,27 @@ class Led:
         )
         self.pool = Pool(max_transactions=100, max_bytes=10_000)
         self.feed = Feed[Any](height=0)
-        transport = Transport(lambda node, dialling: Peer(node, dialling, PeerHello))
-        replica = Replica(self.core, log, transport, ThreadPoolExecutor(1), 0.001, Limits)
-        self.replica = replica
-        self.proposer = Proposer(self.pool, replica, transport, Limits, self.feed, 4)
-        self.proposer.judge = settle_nothing
-        replica.leadership_changed = self.proposer.wake
+        transport = Transport(peer_callbacks())
+        self.replica = Replica(
+            core=self.core,
+            log=log,
+            transport=transport,
+            disk=ThreadPoolExecutor(1),
+            tick_s=0.001,
+            limits=Limits,
+            callbacks=replica_callbacks(leadership_changed=self._leadership_changed),
+        )
+        self.proposer = Proposer(
+            pool=self.pool,
+            replica=self.replica,
+            limits=Limits,
+            feed=self.feed,
+            max_blocks_in_flight=4,
+            judge=settle_nothing,
+        )
+
+    def _leadership_changed(self) -> None:
+        self.proposer.wake()
 
     def add(self, raw: bytes, author: str = "device", work: int = 20) -> TransactionId:
         """Have a transaction wait."""

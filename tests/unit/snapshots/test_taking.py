@@ -311,7 +311,7 @@ def test_a_node_that_is_shut_out_gets_no_more_of_a_snapshot(grown: Grown) -> Non
     async def story() -> None:
         stream = peers.fetch_snapshot(request, None)
         assert (await anext(stream)).manifest
-        peers.records.shut(frozenset(member.name for member in chain.genesis.members))
+        peers.resources.records.shut(frozenset(member.name for member in chain.genesis.members))
         with refused(Code.SHUT_OUT):
             await anext(stream)
 
@@ -320,9 +320,9 @@ def test_a_node_that_is_shut_out_gets_no_more_of_a_snapshot(grown: Grown) -> Non
 
 def _streams(chain: Chain) -> dict[str, Callable[[], Any]]:
     feed: Feed[Any] = Feed(chain.height)
-    nothing = cast("Any", None)
+    unused: dict[str, Any] = dict.fromkeys(("submission", "reads", "heads", "proving"))
     store, readers = chain.stores.chain, new_readers()
-    service = LedgerService(nothing, feed, store, b"", nothing, nothing, nothing, readers)
+    service = LedgerService(feed=feed, chain=store, chain_id=b"", readers=readers, **unused)
     newest = chain.folder.snapshots.newest()
     assert newest is not None
     peers = _peer_service(chain)
@@ -337,23 +337,11 @@ def _streams(chain: Chain) -> dict[str, Callable[[], Any]]:
 def _peer_service(chain: Chain) -> Any:
     nothing = cast("Any", None)
     peers = SimpleNamespace(transport=SimpleNamespace(peers={NODE: nothing}))
-    return PeerService(
-        PeerHello,
-        NODE,
-        chain.genesis.chain_id,
-        lambda *_: None,
-        cast("Any", peers),
-        nothing,
-        nothing,
-        lambda: chain.genesis.limits,
-        NodeRecords(NodeId("me"), chain.genesis.nodes, 0, insecure=True),
-        chain.folder.snapshots,
-        nothing,
-        nothing,
-        nothing,
-        nothing,
-        nothing,
-    )
+    records = NodeRecords(NodeId("me"), chain.genesis.nodes, 0, insecure=True)
+    resources: Any = SimpleNamespace(folder=chain.folder, records=records, hello=PeerHello)
+    parts = ("submission", "heads", "proofs", "called", "thread", "readers")
+    unused: dict[str, Any] = dict.fromkeys(parts)
+    return PeerService(resources=resources, replica=cast("Any", peers), **unused)
 
 
 def _request(chain: Chain, snapshot_id: bytes) -> FetchSnapshotRequest:

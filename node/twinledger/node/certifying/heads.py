@@ -59,7 +59,7 @@ Made = list[tuple[Checkpoint, Cosignature]]
 logger = logging.getLogger(__name__)
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class Heads:
     """Signs, gathers and keeps heads. Everything but the threads' work is on the event loop."""
 

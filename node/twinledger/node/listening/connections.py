@@ -36,7 +36,6 @@ from pathlib import Path
 from typing import Final, Self, TypeAlias
 from urllib.parse import unquote
 
-from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.listening.barring import Address, Barring, keep_out
 from twinledger.node.listening.channelz import certificates_of
@@ -379,7 +378,7 @@ class ConnectionWatch:
     """Keeps room on the ports, and gRPC's threads free. Used by the event loop."""
 
     ports: Sequence[Port]
-    note_flood: Callable[[bytes], str] = fingerprint
+    note_flood: Callable[[bytes], str]
     """Called with the certificate of a node that floods; returns its name."""
     _open: dict[str, int] = field(default_factory=dict)
     """How many connections each port holds, by its name."""

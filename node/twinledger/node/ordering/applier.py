@@ -5,10 +5,9 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from twinledger.consensus import Entry
-from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.execution.execute import block_transactions, execute, limits_of
 from twinledger.execution.results import Execution, Ordered, Parent
 from twinledger.execution.work import work_of
@@ -20,11 +19,7 @@ from twinledger.storage.chain.store import ChainStore
 logger = logging.getLogger(__name__)
 
 
-async def _ignore(_: Execution) -> None:
-    """Do nothing with a block."""
-
-
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class Applier:
     """Executes committed entries in order."""
 
@@ -34,17 +29,19 @@ class Applier:
     """One thread: blocks are executed in order."""
     chain_id: bytes
     parent: Parent
-    knows: Collection[int] = KNOWN_VERSIONS
+    knows: Collection[int]
     """The protocol versions that this program has."""
-    before_store: Callable[[Execution], None] = lambda _: None
+    before_store: Callable[[Execution], None]
     """Called in the thread, before a block is stored."""
-    executed: Callable[[Execution], Awaitable[None]] = _ignore
-    """Called with each block, on the event loop, after it is stored."""
-    pace: Pace = field(default_factory=Pace)
+    pace: Pace
     """Learns how long blocks take. Changed by the thread only."""
 
-    async def run(self, pages: "asyncio.Queue[Sequence[Entry]]") -> None:
-        """Execute page after page for ever."""
+    async def run(
+        self,
+        pages: "asyncio.Queue[Sequence[Entry]]",
+        executed: Callable[[Execution], Awaitable[None]],
+    ) -> None:
+        """Executes pages for ever; awaits `executed` with each block after it is stored."""
         loop = asyncio.get_running_loop()
         while True:
             for entry in await pages.get():
@@ -52,7 +49,7 @@ class Applier:
                     self.thread, when_files_open, self._apply, entry
                 )
                 self.preparation.forget(execution.transactions)
-                await self.executed(execution)
+                await executed(execution)
 
     def _apply(self, entry: Entry) -> Execution:
         ordered = Ordered(entry.term, entry.kind, entry.payload)

@@ -29,7 +29,7 @@ from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.pool import WORK_MAX, Pending, Pool
 from twinledger.node.ordering.replica import Replica
-from twinledger.node.peers.transport import Peer, Transport
+from twinledger.node.peers.transport import Peer
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
 
 _FORWARD_TRANSACTIONS: Final = 1000
@@ -76,19 +76,17 @@ class _Call:
     """Whether it was to have some that the leader had refused."""
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class Proposer:
     """Moves transactions from the pool towards a block."""
 
     pool: Pool
     replica: Replica
-    transport: Transport
     limits: Callable[[], Limits]
     feed: Feed[Any]
     max_blocks_in_flight: int
-    judge: Callable[[Sequence[Pending]], Awaitable[None]] = field(init=False)
-    """Settles those of what the leader refused that this node's own checks refuse by now. Set
-    before `run`."""
+    judge: Callable[[Sequence[Pending]], Awaitable[None]]
+    """Settles the transactions that the leader refused and that this node now refuses too."""
     pace: Pace = field(default_factory=Pace)
     _forward_part: int = 1
     """What is forwarded in one call is at most all that it may hold, divided by this."""
@@ -127,7 +125,7 @@ class Proposer:
                     if not self.pool.waiting:
                         break
                     call = self._next_call(again=again)
-                    peer = self.transport.peers[leader]
+                    peer = self.replica.transport.peers[leader]
                     task = calls.create_task(self._forward(peer, leader, call))
                     self._calls[task] = call
                     task.add_done_callback(self._ended)
@@ -171,7 +169,7 @@ class Proposer:
 
     def _leader_elsewhere(self) -> NodeId | None:
         leader = self.replica.core.leader
-        return leader if leader in self.transport.peers else None
+        return leader if leader in self.replica.transport.peers else None
 
     def _may_call(self) -> bool:
         """Whether the leader may be given more now."""

@@ -50,7 +50,23 @@ class Withheld:
     ahead_us: int
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReplicaCallbacks:
+    """The calls that the replica makes to the rest of the node. All are required."""
+
+    leadership_changed: Callable[[], None]
+    """Called when the term, the leader or this node's role as leader has changed."""
+    read_answered: Callable[[bytes, Index | None], None]
+    """Called with the height from which a read may be served; None if no answer came in time."""
+    snapshot_offered: Callable[[SnapshotToInstall], None]
+    """Called with a snapshot that is to replace the log."""
+    written: Callable[[], None]
+    """Called after entries became durable on this node."""
+    agreed_size: Callable[[], int]
+    """Returns the size up to which other nodes have executed the ledger."""
+
+
+@dataclass(slots=True, kw_only=True)
 class Replica:
     """Owns the core and moves its work to disk, network and execution."""
 
@@ -61,18 +77,10 @@ class Replica:
     """One thread: writes happen in order."""
     tick_s: float
     limits: Callable[[], Limits]
+    callbacks: ReplicaCallbacks
     max_hand_over_ticks: int = 150
     committed: asyncio.Queue[Sequence[Entry]] = field(default_factory=asyncio.Queue)
     """Pages for the applier; the core hands out the next after `applied`."""
-    leadership_changed: Callable[[], None] = lambda: None
-    read_answered: Callable[[bytes, Index | None], None] = lambda _context, _index: None
-    """Told from which height a read may be served; None when nobody said in time."""
-    snapshot_offered: Callable[[SnapshotToInstall], None] = lambda _offer: None
-    """Told of a snapshot that is to take the place of the log."""
-    agreed_size: Callable[[], int] = lambda: 0
-    """Up to which size others have executed the ledger."""
-    written: Callable[[], None] = lambda: None
-    """Told after entries became durable here."""
     arrivals: Arrivals = field(default_factory=Arrivals)
     first_index_led: int = 0
     """The index of the no-op of the term this node leads; older entries end below it."""
@@ -254,11 +262,11 @@ class Replica:
             if ready.committed:
                 self.committed.put_nowait(ready.committed)
             if ready.snapshot is not None:
-                self.snapshot_offered(ready.snapshot)
+                self.callbacks.snapshot_offered(ready.snapshot)
             for read in ready.reads:
-                self.read_answered(read.context, read.index)
+                self.callbacks.read_answered(read.context, read.index)
             for context in ready.aborted_reads:
-                self.read_answered(context, None)
+                self.callbacks.read_answered(context, None)
         self._notice_leadership()
 
     def _guarded(self, change: Callable[[], None]) -> None:
@@ -301,7 +309,7 @@ class Replica:
             for persist in persists:
                 self.core.persisted(persist.sequence)
                 self.transport.send(persist.messages)
-            self.written()
+            self.callbacks.written()
             self.advance()
 
     def _write_all(self, persists: Sequence[Persist]) -> None:
@@ -319,7 +327,7 @@ class Replica:
         latest_us = self.clock.now_us() + self.limits().max_clock_lead_us
         early = [n for n, entry in enumerate(undecided) if _block_time_us(entry) > latest_us]
         if early:
-            agreed_size = self.agreed_size()
+            agreed_size = self.callbacks.agreed_size()
             early = [number for number in early if undecided[number].index >= agreed_size]
         if early:
             first = early[0]
@@ -338,7 +346,7 @@ class Replica:
         if self.leads:
             self.first_index_led = core.last_index
         self._leadership = leadership
-        self.leadership_changed()
+        self.callbacks.leadership_changed()
 
 
 def _block_time_us(entry: Entry) -> int:

@@ -32,8 +32,7 @@ from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
-from twinledger.node.ordering.turns import Account
-from twinledger.node.pieces import in_pieces
+from twinledger.node.ordering.turns import Account, in_pieces
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 
@@ -76,7 +75,7 @@ Outcome = Settled | Expired | LedgerError
 Standing = Settled | Expired | Waiting
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class Submission:
     """Admits transactions to the pool and tells what became of them."""
 
@@ -87,7 +86,7 @@ class Submission:
     proposer: Proposer
     limits: Callable[[], Limits]
     block_time_us: int
-    refusing: Callable[[], LedgerError | None] = lambda: None
+    refusing: Callable[[], LedgerError | None]
     """Why nothing is taken now: stopping, or the disk is low; None when all is well."""
     _complete_from_us: int = field(init=False)
     """This node knows the ids of all executed transactions that expire then or later: those that

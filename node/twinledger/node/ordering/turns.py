@@ -2,15 +2,21 @@
 
 A party or member may cause some cost at each of its turns. Whoever caused more owes it, and misses
 turns (deficit round robin, Shreedhar and Varghese, 1995). So parties get equal parts, however many
-members they have and however costly their items are.
+members they have and however costly their items are. `in_pieces` makes long work take turns with
+the other tasks of the event loop.
 """
 
+import asyncio
 from collections import OrderedDict
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Final, Generic, NamedTuple, TypeVar
+
+PIECE: Final = 100
+"""Transactions handled in one turn of the event loop: about a millisecond."""
 
 Item = TypeVar("Item", bound=Hashable)
+Element = TypeVar("Element")
 
 
 class Account(NamedTuple):
@@ -106,3 +112,11 @@ class Turns(Generic[Item]):
                 return queue
             queue.credit += self._turn
             queues.move_to_end(name)
+
+
+async def in_pieces(items: Iterable[Element]) -> AsyncIterator[Element]:
+    """Yields the items, and lets the event loop run other tasks after every PIECE of them."""
+    for number, item in enumerate(items, 1):
+        yield item
+        if number % PIECE == 0:
+            await asyncio.sleep(0)

@@ -1,7 +1,7 @@
 """How one peer is dialled: where, what it must show, and what this node shows there."""
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 import grpc
 
@@ -35,13 +35,11 @@ class Dialling:
         address: Where it is dialled, host:port.
         certificates: Those of its record (DER), the newest last; None where nothing is encrypted.
         own: What this node shows, the newest first.
-        whose: Says in words whose certificate (DER) it is.
     """
 
     address: str
     certificates: tuple[bytes, ...] | None
     own: tuple[Credential, ...] = ()
-    whose: Callable[[bytes], str] = field(compare=False, default=lambda _: "another certificate")
 
     @property
     def ways(self) -> list[Way]:
@@ -72,7 +70,7 @@ class Dialling:
             (other.address, other.certificate) for other in self.ways
         }
 
-    async def mistake(self) -> LedgerError | None:
+    async def mistake(self, describe_certificate: Callable[[bytes], str]) -> LedgerError | None:
         """What keeps TLS from working there; None when it does, or nobody answers."""
         own = self.own[0] if self.own else None
-        return await diagnose(self.address, self.certificates, self.whose, own)
+        return await diagnose(self.address, self.certificates, describe_certificate, own)

@@ -85,6 +85,22 @@ _PATHS: Final = {
 logger = logging.getLogger(__name__)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PeerCallbacks:
+    """The calls that the transport makes to the rest of the node. All are required."""
+
+    hello: Callable[[], PeerHello]
+    """Returns this node's current greeting."""
+    check_greeting: Callable[[NodeId, PeerHello], None]
+    """Raises a LedgerError if a peer's greeting reports less progress than an earlier one."""
+    describe_certificate: Callable[[bytes], str]
+    """Names the owner of a certificate (DER), for messages."""
+    lost: Callable[[NodeId], None]
+    """Called when messages to a peer were lost."""
+    greeted: Callable[[NodeId], None]
+    """Called when a stream to a peer is up."""
+
+
 @dataclass(slots=True)
 class Peer:
     """The way to one other node."""
@@ -92,16 +108,9 @@ class Peer:
     node_id: NodeId
     dialling: Dialling
     """Where it is, what it must show, and what this node shows."""
-    hello: Callable[[], PeerHello]
-    """What this node greets with now."""
-    check: Callable[[PeerHello], None] = lambda _: None
-    """Refuses, with a LedgerError, a node whose greeting shows less than it did before."""
+    callbacks: PeerCallbacks
     trouble: str = ""
     """Why the last greeting failed, in a sentence; empty when it did not."""
-    lost: Callable[[NodeId], None] = lambda _: None
-    """Told when messages to this node were lost."""
-    greeted: Callable[[NodeId], None] = lambda _: None
-    """Told when a stream to this node is up."""
     clock: Clock = field(default_factory=Clock)
     connected: bool = False
     faults: int = 0
@@ -134,6 +143,10 @@ class Peer:
         """Where it is dialled, host:port."""
         return self.dialling.address
 
+    def hello(self) -> PeerHello:
+        """Returns this node's current greeting, which every request to the peer carries."""
+        return self.callbacks.hello()
+
     def send(self, message: Message) -> None:
         """Queue a message; drop it when the queue is full."""
         wire = consensus_wire.encode(message)
@@ -141,7 +154,7 @@ class Peer:
         if len(self._queue) >= MAX_QUEUED_MESSAGES or (
             self._queue and self._queued_bytes + size > MAX_QUEUED_BYTES
         ):
-            self.lost(self.node_id)
+            self.callbacks.lost(self.node_id)
             return
         self._queue.append(wire)
         self._queued_bytes += size
@@ -359,11 +372,11 @@ class Peer:
     def _greeted(self, hello: PeerHello) -> None:
         if hello.node_id != self.node_id:
             raise LedgerError(Code.PEER_MISMATCH, f"{hello.node_id[:64]} answers at {self.address}")
-        self.check(hello)
+        self.callbacks.check_greeting(self.node_id, hello)
         self.connected, self._missed, self.trouble = True, False, ""
         logger.info("stream to peer is up", extra={"peer": self.node_id})
         self.tell_time()
-        self.greeted(self.node_id)
+        self.callbacks.greeted(self.node_id)
 
     def _failed(self, error: grpc.aio.AioRpcError | LedgerError) -> None:
         """Say why a stream ended; what an operator must act on stays in the status."""
@@ -388,7 +401,7 @@ class Peer:
 
     async def _look(self) -> None:
         """Find out whether it is TLS that keeps the two apart: gRPC says only that it is lost."""
-        mistake = await self.dialling.mistake()
+        mistake = await self.dialling.mistake(self.callbacks.describe_certificate)
         if self.connected:
             return
         trouble = f"{self.node_id}: {mistake.message}" if mistake else ""
@@ -446,18 +459,14 @@ class Peer:
         self._clock_signal_due = False
         self._queued_bytes = 0
         self.clock.lost(self.node_id)
-        self.lost(self.node_id)
+        self.callbacks.lost(self.node_id)
 
 
 @dataclass(slots=True)
 class Transport:
     """All peers of this node, as the records name them."""
 
-    make: Callable[[NodeId, Dialling], Peer]
-    lost: Callable[[NodeId], None] = lambda _: None
-    """Told when messages to a node were lost."""
-    greeted: Callable[[NodeId], None] = lambda _: None
-    """Told when a stream to a node is up."""
+    callbacks: PeerCallbacks
     peers: dict[NodeId, Peer] = field(default_factory=dict)
     clock: Clock = field(default_factory=Clock)
     """The node's: all that it knows of the time comes over these streams."""
@@ -504,16 +513,8 @@ class Transport:
                 await asyncio.sleep(SIGNAL_S)
 
     def _add(self, node_id: NodeId, dialling: Dialling) -> None:
-        peer = self.peers[node_id] = self.make(node_id, dialling)
-        peer.lost, peer.greeted, peer.clock = self._lost, self._greeted, self.clock
-        if self._group is not None:
-            self._start(peer)
-
-    def _lost(self, node_id: NodeId) -> None:
-        self.lost(node_id)
-
-    def _greeted(self, node_id: NodeId) -> None:
-        self.greeted(node_id)
+        peer = self.peers[node_id] = Peer(node_id, dialling, self.callbacks, clock=self.clock)
+        self._start(peer)
 
     def _start(self, peer: Peer) -> None:
         if self._group is not None:

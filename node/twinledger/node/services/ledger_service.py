@@ -14,8 +14,7 @@ from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Standing, Submission, settled
-from twinledger.node.ordering.turns import Account
-from twinledger.node.pieces import in_pieces
+from twinledger.node.ordering.turns import Account, in_pieces
 from twinledger.node.services.evidence_answers import evidence_response
 from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.services.proving import Proving
@@ -35,7 +34,7 @@ CERTIFYING_S: Final = 3.0
 """How long a proof waits for a height to be certified; then the caller is told how far it is."""
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class LedgerService:
     """The implementation; every method serves the rpc of its name."""
 

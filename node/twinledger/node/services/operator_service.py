@@ -14,17 +14,13 @@ from twinledger.node.certifying.heads import Heads
 from twinledger.node.listening.connections import ConnectionWatch
 from twinledger.node.monitoring import validity
 from twinledger.node.monitoring.clock_watch import block_time_warnings, clock_warnings
-from twinledger.node.monitoring.disk_watch import DiskWatch
-from twinledger.node.monitoring.duties import Duties
-from twinledger.node.monitoring.leader_watch import LeaderWatch
-from twinledger.node.monitoring.shutting_out import ShuttingOut
+from twinledger.node.monitoring.monitors import Monitors
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
-from twinledger.node.peers.node_records import NodeRecords
+from twinledger.node.resources import Resources
 from twinledger.node.snapshots.backup import BackupSender
-from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import operator_service_pb2 as pb
 
 _ROLES: Final = {
@@ -35,22 +31,15 @@ _ROLES: Final = {
 }
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class OperatorService:
     """The implementation; every method serves the rpc of its name."""
 
-    node_id: NodeId
-    member: str
-    chain_id: bytes
+    resources: Resources
     replica: Replica
-    chain: ChainStore
     pool: Pool
-    disk: DiskWatch
-    duties: Duties
-    leader_watch: LeaderWatch
-    shutting_out: ShuttingOut
     feed: Feed[Outcome]
-    records: NodeRecords
+    monitors: Monitors
     connections: ConnectionWatch
     heads: Heads
     backing_up: BackupSender
@@ -59,11 +48,11 @@ class OperatorService:
     async def get_status(self, _: pb.GetStatusRequest) -> pb.GetStatusResponse:
         """Return the node's state."""
         core = self.replica.core
-        header = self.chain.header(self.feed.height)
+        header = self.resources.stores.chain.header(self.feed.height)
         response = pb.GetStatusResponse(
-            node_id=self.node_id,
-            member=self.member,
-            chain_id=self.chain_id,
+            node_id=self.resources.folder.node_id,
+            member=self.resources.member,
+            chain_id=self.resources.folder.chain_id,
             role=self._role(),
             term=core.term,
             leader_id=core.leader or "",
@@ -76,12 +65,12 @@ class OperatorService:
             pool_bytes=self.pool.total_bytes,
             pool_capacity=self.pool.max_transactions,
             peers=self._peers(),
-            disk_free_bytes=self.disk.free,
+            disk_free_bytes=self.monitors.disk.free,
             uptime_us=int((time.monotonic() - self.started_s) * 1_000_000),
             version=version("twinledger"),
             warnings=self._warnings(header.time_us),
             certificates=self._certificates(),
-            shut_out=self.shutting_out.members,
+            shut_out=self.monitors.shutting_out.members,
             clock_ahead_us=self.replica.clock.machine_ahead_us(),
         )
         self._add_heads(response)
@@ -92,11 +81,11 @@ class OperatorService:
     ) -> pb.TransferLeadershipResponse:
         """Hand leadership over, or call for another leader."""
         if request.call:
-            self.leader_watch.call()
+            self.monitors.leader.call()
         else:
-            await self.duties.transfer(NodeId(request.to) if request.to else None)
+            await self.monitors.duties.transfer(NodeId(request.to) if request.to else None)
         core = self.replica.core
-        callers = sorted(self.leader_watch.callers())
+        callers = sorted(self.monitors.leader.callers())
         return pb.TransferLeadershipResponse(
             leader_id=core.leader or "", term=core.term, callers=callers
         )
@@ -104,19 +93,20 @@ class OperatorService:
     async def drain(self, request: pb.DrainRequest) -> pb.DrainResponse:
         """Take no more writes, or take them again."""
         if request.undo:
-            self.duties.undo()
+            self.monitors.duties.undo()
         else:
-            self.duties.drain()
-        return pb.DrainResponse(waits_for=self.duties.waits_for())
+            self.monitors.duties.drain()
+        return pb.DrainResponse(waits_for=self.monitors.duties.waits_for())
 
     async def shut_out(self, request: pb.ShutOutRequest) -> pb.ShutOutResponse:
         """Shut a member out, or hear it again."""
         if request.undo:
-            await self.shutting_out.undo(request.member)
+            await self.monitors.shutting_out.undo(request.member)
         else:
-            await self.shutting_out.shut_out(request.member)
+            await self.monitors.shutting_out.shut_out(request.member)
         return pb.ShutOutResponse(
-            members=self.shutting_out.members, warnings=self.shutting_out.warnings()
+            members=self.monitors.shutting_out.members,
+            warnings=self.monitors.shutting_out.warnings(),
         )
 
     def backup(self, request: pb.BackupRequest) -> AsyncIterator[pb.BackupResponse]:
@@ -133,7 +123,7 @@ class OperatorService:
             response.signed_height = keeper.signing.signed.height
 
     def _certificates(self) -> list[pb.CertificateValidity]:
-        if self.records.insecure:
+        if self.resources.records.insecure:
             return []
         return [
             pb.CertificateValidity(
@@ -141,12 +131,12 @@ class OperatorService:
                 valid_until_us=record.certificates[-1].valid_until_us,
                 days_left=validity.days_left(record, self.replica.clock.now_us()),
             )
-            for node_id, record in sorted(self.records.nodes.items())
+            for node_id, record in sorted(self.resources.records.nodes.items())
         ]
 
     def _role(self) -> pb.NodeRole.ValueType:
         core = self.replica.core
-        if not core.configuration.is_voter(self.node_id):
+        if not core.configuration.is_voter(self.resources.folder.node_id):
             return pb.NODE_ROLE_LEARNER
         return _ROLES[core.role]
 
@@ -168,22 +158,22 @@ class OperatorService:
         ]
 
     def _warnings(self, block_time_us: int) -> list[str]:
-        consortium, clock = load_consortium(self.chain), self.replica.clock
-        refusals = (self.duties.refusal(), self.disk.refusal())
+        consortium, clock = load_consortium(self.resources.stores.chain), self.replica.clock
+        refusals = (self.monitors.duties.refusal(), self.monitors.disk.refusal())
         warnings = [refusal.message for refusal in refusals if refusal]
         if self.replica.core.leader is None:
             warnings.append(
                 "No leader is known: nothing is ordered until a majority of nodes talk."
             )
-        warnings += self.leader_watch.warnings()
+        warnings += self.monitors.leader.warnings()
         warnings += clock_warnings(clock).values()
         warnings += block_time_warnings(clock, block_time_us, consortium.limits.max_clock_lead_us)
-        warnings += self.shutting_out.warnings()
+        warnings += self.monitors.shutting_out.warnings()
         warnings += self._unfollowed()
         warnings += self.connections.warnings()
-        if self.records.insecure:
+        if self.resources.records.insecure:
             warnings.append("Nothing is encrypted: transport.insecure is set in node.toml.")
-        elif own := self.records.own:
+        elif own := self.resources.records.own:
             warnings += [said for said in [validity.warning(own, clock.now_us())] if said]
         warnings.extend(heads_warnings.warnings(self.heads, consortium))
         return warnings + [
@@ -192,7 +182,7 @@ class OperatorService:
 
     def _unfollowed(self) -> list[str]:
         """Say when those who order are not those whom the ledger names."""
-        agreed = agreed_nodes(load_consortium(self.chain))
+        agreed = agreed_nodes(load_consortium(self.resources.stores.chain))
         ordering = set(self.replica.core.configuration.voters)
         missing, left = sorted(agreed - ordering), sorted(ordering - agreed)
         said = []

@@ -12,8 +12,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.submission import Outcome, Settled, Standing, Submission, Waiting
-from twinledger.node.ordering.turns import Account
-from twinledger.node.pieces import PIECE
+from twinledger.node.ordering.turns import PIECE, Account
 from twinledger.storage.chain.records import Location
 from twinledger.v1 import ledger_service_pb2 as pb
 

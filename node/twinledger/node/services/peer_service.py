@@ -45,15 +45,13 @@ from twinledger.node.calls.intake import Sender
 from twinledger.node.calls.readers import Readers, serialized, take_at_most
 from twinledger.node.calls.shares import Shares
 from twinledger.node.certifying.heads import Heads
-from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers import consensus_wire
-from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.peers.transport import PROTOCOL_VERSION
+from twinledger.node.resources import Resources
 from twinledger.node.services.proof_answers import ProofAnswers
 from twinledger.node.services.rendering import error_message
-from twinledger.storage.snapshots.files import SnapshotFolder
 from twinledger.v1 import peer_service_pb2 as pb
 
 FETCHES_MAX: Final = 2
@@ -110,25 +108,16 @@ class _Stream(Closable):
         return self.closed_by is not None and self.closed_by.code is Code.PEER_CERTIFICATE
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class PeerService:
     """The implementation; every method serves the rpc of its name, for whoever shows a certificate.
 
     The certificate is None only where nothing is encrypted.
     """
 
-    hello: Callable[[], pb.PeerHello]
-    """What this node greets with now."""
-    node_id: NodeId
-    chain_id: bytes
-    check_greeting: Callable[[NodeId, pb.PeerHello], None]
-    """Refuses a node that shows less than it did before."""
+    resources: Resources
     replica: Replica
     submission: Submission
-    preparation: Preparation
-    limits: Callable[[], Limits]
-    records: NodeRecords
-    snapshots: SnapshotFolder
     heads: Heads
     proofs: ProofAnswers
     called: Callable[[NodeId, pb.LeadershipCall], None]
@@ -158,7 +147,7 @@ class PeerService:
 
     def __post_init__(self) -> None:
         """Close streams as soon as their nodes may not have them any more."""
-        self.records.listen(self._close_revoked)
+        self.resources.records.listen(self._close_revoked)
 
     async def exchange(
         self, requests: AsyncIterator[pb.ExchangeRequest], certificate: bytes | None
@@ -172,7 +161,7 @@ class PeerService:
             stream.sender = await self._greet(greeting.hello, certificate)
             self._close_older(stream)
             self.replica.transport.peers[stream.sender].heard()
-            yield pb.ExchangeResponse(hello=self.hello())
+            yield pb.ExchangeResponse(hello=self.resources.hello())
             await stream.until_closed(self._listen(stream.sender, requests, certificate))
 
     async def _listen(
@@ -183,7 +172,7 @@ class PeerService:
     ) -> None:
         async for request in requests:
             await self._turn(self.stream_shares, sender, _cost_s(request))
-            self.records.check(sender, certificate)
+            self.resources.records.check(sender, certificate)
             await self._take_request(sender, request)
 
     async def _first(
@@ -231,7 +220,9 @@ class PeerService:
         """Send a snapshot, one chunk in memory at a time."""
         with self._fetches[self._recognize(request.hello, certificate)]:
             # In threads: a manifest may have megabytes.
-            files = await asyncio.to_thread(self.snapshots.find, request.snapshot_id)
+            files = await asyncio.to_thread(
+                self.resources.folder.snapshots.find, request.snapshot_id
+            )
             manifest = await asyncio.to_thread(lambda: files.manifest_bytes)
             yield pb.FetchSnapshotResponse(manifest=manifest)
             for number in range(request.first_chunk, len(files.manifest.chunks)):
@@ -332,7 +323,7 @@ class PeerService:
         for stream in self._streams:
             if stream.sender is not None:
                 try:
-                    self.records.check(stream.sender, stream.certificate)
+                    self.resources.records.check(stream.sender, stream.certificate)
                 except LedgerError as error:
                     logger.warning(
                         "a peer stream is closed",
@@ -350,8 +341,8 @@ class PeerService:
         """Let a node in that opens a stream, unless it shows less than it did before."""
         node_id = self._recognize(hello, certificate)
         await self._turn(self.question_shares, node_id, _GREETING_COST_S)
-        self.records.check(node_id, certificate)  # others may have removed it meanwhile
-        self.check_greeting(node_id, hello)
+        self.resources.records.check(node_id, certificate)  # others may have removed it meanwhile
+        self.resources.check_greeting(node_id, hello)
         return node_id
 
     def _recognize(self, hello: pb.PeerHello, certificate: bytes | None) -> NodeId:
@@ -361,7 +352,7 @@ class PeerService:
         stream meanwhile, so it is not held against that: only streams carry votes.
         """
         node_id = NodeId(hello.node_id)
-        if hello.chain_id != self.chain_id:
+        if hello.chain_id != self.resources.folder.chain_id:
             raise LedgerError(Code.WRONG_CHAIN, "the peer orders another chain")
         self._check_record(hello, certificate)
         if hello.protocol_version != PROTOCOL_VERSION:
@@ -373,9 +364,9 @@ class PeerService:
     def _check_record(self, hello: pb.PeerHello, certificate: bytes | None) -> None:
         """Refuse who is in no record; one that was before a recovery is told so."""
         try:
-            self.records.check(NodeId(hello.node_id), certificate)
+            self.resources.records.check(NodeId(hello.node_id), certificate)
         except LedgerError as error:
-            now = self.hello().epoch
+            now = self.resources.hello().epoch
             if error.code is Code.PEER_UNKNOWN and hello.epoch < now:
                 detail = f"{hello.node_id[:64]} knows of epoch {hello.epoch}, this is epoch {now}"
                 raise LedgerError(Code.EPOCH_OVER, detail) from error
@@ -421,7 +412,7 @@ class PeerService:
         return await loop.run_in_executor(self.thread, partial(work, *args, **kwargs))
 
     async def _take(self, sender: NodeId, message: Message) -> None:
-        if message.sender != sender or message.recipient != self.node_id:
+        if message.sender != sender or message.recipient != self.resources.folder.node_id:
             logger.error(
                 "a peer stream lies about its sender",
                 extra={"stream_of": sender, "claimed": message.sender},
@@ -430,7 +421,7 @@ class PeerService:
         if isinstance(message, Append):
             undecided = self.replica.undecided(message)
             size = sum(entry.size for entry in undecided)
-            await self._run(size, self._prepare, undecided, self.limits())
+            await self._run(size, self._prepare, undecided, self.resources.limits())
         if isinstance(message, _OFTEN) or self._may_ask(sender, message):
             self.replica.step(message)
 
@@ -455,7 +446,7 @@ class PeerService:
         """Begin checking the signatures of what will be executed soon."""
         for entry in undecided:
             if entry.kind is EntryKind.BLOCK:
-                self.preparation.start(block_transactions(entry.payload, limits))
+                self.submission.preparation.start(block_transactions(entry.payload, limits))
 
 
 def _cost_s(request: pb.ExchangeRequest) -> float:

@@ -30,7 +30,7 @@ PRUNED_AT_ONCE: Final = 512
 logger = logging.getLogger(__name__)
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class SnapshotTaker:
     """Takes snapshots and prunes blocks. Runs on the event loop."""
 

@@ -10,6 +10,7 @@ from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2
 
 from tests.unit.ledger.refusals import only_refused, refused
+from tests.unit.node.callbacks import peer_callbacks
 from tests.unit.node.peers.test_consensus_wire import ENDS, GENESIS, MESSAGES, c
 from twinledger.consensus import NodeId
 from twinledger.consensus.settings import Settings
@@ -144,7 +145,7 @@ def append(*entries: Any) -> Any:
     ids=["the largest block", "the longest appends", "all kinds"],
 )
 def test_whatever_waits_for_a_peer_goes_in_messages_that_it_takes(queued: list[Any]) -> None:
-    peer = Peer(NodeId("b"), Dialling("", None), peer_service_pb2.PeerHello)
+    peer = Peer(NodeId("b"), Dialling("", None), peer_callbacks())
     for message in queued:
         peer.send(message)
     taken = 0

@@ -12,6 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.client.looped import looped, until
+from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.listening import connections as connections_module
 from twinledger.node.listening.barring import FIRST_S
@@ -209,7 +210,7 @@ def test_who_was_barred_is_let_in_again_though_no_file_can_be_opened_at_that_mom
     with socket.create_server(("127.0.0.1", 0)) as listening:
         listening.setblocking(False)
         port = Port.at("clients", f"127.0.0.1:{listening.getsockname()[1]}", 80, 50)
-        watch = ConnectionWatch([port])
+        watch = ConnectionWatch([port], fingerprint)
         watch._barring.bar((port.name, socket.inet_aton(FLOODER)), now_s)
         for look, is_let_in in ((listed, False), (no_more_files, False), (listed, True)):
             monkeypatch.setattr(connections_module, "listening_sockets", look)
@@ -235,7 +236,8 @@ async def test_a_stranger_that_sends_without_end_is_hung_up_on_but_no_client_and
         [
             Port.at("clients", f"127.0.0.1:{for_clients}", 80, 50),
             Port.at("peers", f"127.0.0.1:{for_nodes}", 80, 50, for_nodes=True),
-        ]
+        ],
+        fingerprint,
     )
     watching = asyncio.create_task(watch.run())
     _, client = await asyncio.open_connection("127.0.0.1", for_clients)

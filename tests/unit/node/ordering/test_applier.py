@@ -8,13 +8,16 @@ import pytest
 
 from scripts.benchmark.chain import TIME_US, Chain
 from tests.unit.execution.chain import replace_effect
+from tests.unit.node.callbacks import ignore
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, Index, Term, make_entry
+from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.execution.execute import limits_of
 from twinledger.execution.results import Parent
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.receipt import Event
 from twinledger.node.ordering.applier import Applier
+from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.preparation import Preparation
 
 
@@ -30,7 +33,16 @@ def test_content_that_was_not_foreseen_is_logged_once_for_a_block_and_stops_noth
     replace_effect(monkeypatch, "create_twin", failing)
     with ThreadPoolExecutor(1) as thread, caplog.at_level(logging.ERROR):
         preparation = Preparation(thread, lambda: limits_of(store), chain_id)
-        applier = Applier(store, preparation, thread, chain_id, Parent.of(store.header(0)))
+        applier = Applier(
+            chain=store,
+            preparation=preparation,
+            thread=thread,
+            chain_id=chain_id,
+            parent=Parent.of(store.header(0)),
+            knows=KNOWN_VERSIONS,
+            before_store=ignore,
+            pace=Pace(),
+        )
         raws = [chain.sign(1, op.create_twin(name), salt=salt) for salt, name in enumerate("ab")]
         payload = encode_body(TIME_US, raws)
         execution = applier._apply(

@@ -142,7 +142,8 @@ def test_what_callers_leave_behind_is_given_up_when_nobody_else_waits_for_it(pre
     left, shared, ordered = raws(5 * CHUNK), raws(CHUNK, size=30), raws(CHUNK, size=40)
     threads = Waiting()
     preparing = Preparation(threads, Limits, bytes(32))
-    submission = Submission(*cast("Any", (None, None, preparing, None, None, Limits, 0)))
+    unused: dict[str, Any] = dict.fromkeys(("chain", "pool", "feed", "proposer", "refusing"))
+    submission = Submission(preparation=preparing, limits=Limits, block_time_us=0, **unused)
 
     async def submit(wanted: list[bytes]) -> None:
         async with Outcomes(cast("Any", None), cast("Any", None), CALLER) as outcomes:

@@ -10,6 +10,7 @@ import pytest
 
 from tests.unit.client.looped import looped, until
 from tests.unit.consensus.cluster import quorum_proof
+from tests.unit.node.callbacks import peer_callbacks, replica_callbacks
 from tests.unit.node.empty_log import GENESIS, EmptyLog
 from twinledger.consensus import (
     Append,
@@ -30,9 +31,8 @@ from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import Limits
 from twinledger.node.clock import machine_us
 from twinledger.node.ordering.replica import Replica, Withheld
-from twinledger.node.peers.transport import Peer, Transport
+from twinledger.node.peers.transport import Transport
 from twinledger.simulation.signing import SimulatedSignatures
-from twinledger.v1.peer_service_pb2 import PeerHello
 
 LIMITS = Limits(max_clock_lead_us=10_000_000)
 ME, LEADER = NodeId("me"), NodeId("leader")
@@ -51,12 +51,13 @@ def replica(log: Any = None) -> Replica:
         signatures=SimulatedSignatures(ME),
     )
     return Replica(
-        core,
-        log,
-        Transport(lambda node, way: Peer(node, way, PeerHello)),
-        ThreadPoolExecutor(1),
-        0.001,
-        lambda: LIMITS,
+        core=core,
+        log=log,
+        transport=Transport(peer_callbacks()),
+        disk=ThreadPoolExecutor(1),
+        tick_s=0.001,
+        limits=lambda: LIMITS,
+        callbacks=replica_callbacks(),
     )
 
 
@@ -130,7 +131,7 @@ def test_a_first_block_too_far_in_the_future_leaves_nothing():
 def test_a_block_that_others_have_executed_is_taken_whatever_its_time_is():
     async def story() -> None:
         follower, now = following(), machine_us()
-        follower.agreed_size = lambda: 3  # with the block of genesis
+        follower.callbacks = replica_callbacks(agreed_size=lambda: 3)  # with the block of genesis
         follower.step(append(now, *[now + 3_600 * SECOND_US] * 3))
         assert follower.core.last_index == 2
 

@@ -27,7 +27,14 @@ class Waiting:
         feed, self.heard = Feed[Outcome](0), list[Outcome]()
         self.pool = Pool(10, 1_000_000)
         self.submission = Submission(
-            unused, self.pool, unused, feed, unused, lambda: DEFAULT_LIMITS, chain.now_us
+            chain=unused,
+            pool=self.pool,
+            preparation=unused,
+            feed=feed,
+            proposer=unused,
+            limits=lambda: DEFAULT_LIMITS,
+            block_time_us=chain.now_us,
+            refusing=unused,
         )
         transaction = parse(raw, DEFAULT_LIMITS)
         self.pool.add(transaction.id, raw, transaction.expires_at_us, 1, Account("", ""))

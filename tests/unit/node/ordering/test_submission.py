@@ -52,7 +52,14 @@ def world(folder: Path) -> Iterator[World]:
     with ThreadPoolExecutor(1) as thread:
         preparation = Preparation(thread, lambda: limits_of(store), chain.genesis.chain_id)
         submission = Submission(
-            store, node.pool, preparation, node.feed, node.proposer, lambda: limits_of(store), 0
+            chain=store,
+            pool=node.pool,
+            preparation=preparation,
+            feed=node.feed,
+            proposer=node.proposer,
+            limits=lambda: limits_of(store),
+            block_time_us=0,
+            refusing=lambda: None,
         )
         yield World(chain, node, submission)
     chain.close()

@@ -5,12 +5,13 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from itertools import count
 from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
+from tests.unit.node.callbacks import peer_callbacks
 from tests.unit.node.calls.test_shares import Clock
 from tests.unit.node.reading import new_readers
 from twinledger.consensus import HeartbeatResponse, Message, NodeId, ReadRequest, Term, TimeoutNow
@@ -20,7 +21,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.node.calls.shares import BURST_S, SHARE, Shares
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.node_records import NodeRecords
-from twinledger.node.peers.transport import Peer, Transport
+from twinledger.node.peers.transport import Transport
 from twinledger.node.services import peer_service
 from twinledger.node.services.peer_service import FETCHES_MAX, PeerService
 from twinledger.v1 import peer_service_pb2 as pb
@@ -36,7 +37,7 @@ class Told:
     def __init__(self) -> None:
         self.gone = list[NodeId]()
         self.heard = list[Message]()
-        self.transport = Transport(lambda node, dialling: Peer(node, dialling, pb.PeerHello))
+        self.transport = Transport(peer_callbacks())
         self.transport.follow([(PEER, Dialling("127.0.0.1:1", None))])
 
     def step(self, message: Message) -> None:
@@ -64,26 +65,18 @@ def record(*certificates: bytes) -> tuple[MemberName, Node]:
     return MemberName("peer"), Node(PEER, "127.0.0.1:1", "127.0.0.1:2", True, b"", b"", shown)
 
 
-def service(replica: Any, memory: Any, records: NodeRecords | None = None) -> PeerService:
-    unused: Any = None
-    known = records or NodeRecords(NodeId("me"), [record()], 0, insecure=True)
-    return PeerService(
-        pb.PeerHello,
-        NodeId("me"),
-        b"chain",
-        memory.check,
-        replica,
-        unused,
-        unused,
-        unused,
-        known,
-        unused,
-        unused,
-        unused,
-        unused,
-        unused,
-        unused,
+def service(
+    replica: Any, memory: Any, records: NodeRecords | None = None, *, epoch: int = 0
+) -> PeerService:
+    resources: Any = SimpleNamespace(
+        folder=SimpleNamespace(node_id=NodeId("me"), chain_id=b"chain", snapshots=Snapshots()),
+        hello=lambda: pb.PeerHello(epoch=epoch),
+        check_greeting=memory.check,
+        records=records or NodeRecords(NodeId("me"), [record()], 0, insecure=True),
     )
+    parts = ("submission", "heads", "proofs", "called", "thread", "readers")
+    unused: dict[str, Any] = dict.fromkeys(parts)
+    return PeerService(resources=resources, replica=replica, **unused)
 
 
 class Stream:
@@ -143,7 +136,7 @@ def test_a_node_of_before_a_recovery_is_told_that_its_epoch_is_over(
     node_id: str, knows_of: int, code: Code | None
 ) -> None:
     async def story() -> None:
-        peers = replace(service(Told(), Memory()), hello=lambda: pb.PeerHello(epoch=2))
+        peers = service(Told(), Memory(), epoch=2)
         hello = pb.PeerHello(node_id=node_id, chain_id=b"chain", protocol_version=1, epoch=knows_of)
         stream = Stream(peers, hello)
         if code is None:  # in the records, and still catching up
@@ -370,7 +363,7 @@ async def test_one_peer_that_reads_snapshots_slowly_keeps_no_other_from_reading_
         0,
         insecure=True,
     )
-    peers = replace(service(Told(), Memory(), records), snapshots=cast("Any", Snapshots()))
+    peers = service(Told(), Memory(), records)
 
     def fetch(node: NodeId) -> Any:
         hello = pb.PeerHello(node_id=node, chain_id=b"chain", protocol_version=1)

@@ -16,6 +16,7 @@ from tests.strange_certificates import STRANGE
 from tests.transport_keys import credential
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
+from tests.unit.node.callbacks import peer_callbacks
 from twinledger.consensus import Index, NodeId, ReadResponse, Term
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.clock import Clock
@@ -81,7 +82,7 @@ async def listening() -> AsyncIterator[tuple[Listener, str]]:
 
 
 def transport() -> Transport:
-    return Transport(lambda node_id, dialling: Peer(node_id, dialling, pb.PeerHello))
+    return Transport(peer_callbacks())
 
 
 @asynccontextmanager
@@ -117,9 +118,10 @@ async def test_the_log_says_once_that_a_peer_is_not_reached(caplog: pytest.LogCa
     async with listening() as (_, gone):
         pass
     made.follow([(PEER, Dialling(gone, None))])
-    dialled = itertools.count()
-    made.peers[PEER].lost = lambda _: None if next(dialled) < 3 else thrice.set()
-    thrice = asyncio.Event()
+    dialled, thrice = itertools.count(), asyncio.Event()
+    made.peers[PEER].callbacks = peer_callbacks(
+        lost=lambda _: None if next(dialled) < 3 else thrice.set()
+    )
     async with running(made):
         await within(thrice.wait())
     (said,) = [each for each in caplog.records if each.getMessage() == "peer is not reached"]
@@ -221,7 +223,7 @@ QUESTION = pb.GetCertificatesRequest()
 
 def answered_by(call: Any) -> Peer:
     """A peer whose calls all come to this function."""
-    peer = Peer(PEER, Dialling("127.0.0.1:1", None), pb.PeerHello)
+    peer = Peer(PEER, Dialling("127.0.0.1:1", None), peer_callbacks())
     peer._channel = cast("Any", SimpleNamespace(unary_unary=lambda *_: call))
     return peer
 
@@ -258,7 +260,7 @@ async def test_an_answer_that_is_none_is_an_error_like_any_other(raw: bytes, cod
 
 @looped
 async def test_a_peer_that_sends_a_snapshot_as_nobody_does_is_named() -> None:
-    peer = Peer(PEER, Dialling("127.0.0.1:1", None), pb.PeerHello)
+    peer = Peer(PEER, Dialling("127.0.0.1:1", None), peer_callbacks())
     call = streaming(b"\xff\xff")
     peer._channel = cast("Any", SimpleNamespace(unary_stream=lambda *_: lambda _: call))
     with refused(Code.MALFORMED):
@@ -291,7 +293,11 @@ async def test_a_call_that_its_channel_cancels_does_not_end_who_asked() -> None:
 @looped
 async def test_a_peer_that_greets_badly_is_named_as_trouble(greetings: list[Any]) -> None:
     kept = list[pb.PeerHello]()
-    peer = Peer(PEER, Dialling("127.0.0.1:1", None), lambda: HELLO, check=kept.append)
+    peer = Peer(
+        PEER,
+        Dialling("127.0.0.1:1", None),
+        peer_callbacks(hello=lambda: HELLO, check_greeting=lambda _, hello: kept.append(hello)),
+    )
     call = streaming(*greetings)
     channel: Any = SimpleNamespace(stream_stream=lambda *_: lambda _: call)
     with refused(Code.MALFORMED):
@@ -311,7 +317,7 @@ async def test_a_stream_that_the_peer_ended_takes_no_message_of_the_next_one() -
         streams.append(requests)
         return type("Call", (), {"__aiter__": lambda _: nothing(), "cancel": lambda _: None})()
 
-    peer = Peer(PEER, Dialling("127.0.0.1:1", None), lambda: HELLO)
+    peer = Peer(PEER, Dialling("127.0.0.1:1", None), peer_callbacks(hello=lambda: HELLO))
     channel: Any = SimpleNamespace(stream_stream=lambda *_: begin)
     await peer._exchange(channel)
     peer.send(ReadResponse(OTHER, PEER, Term(1), bytes(16), Index(1)))
@@ -321,7 +327,7 @@ async def test_a_stream_that_the_peer_ended_takes_no_message_of_the_next_one() -
 
 @looped
 async def test_a_peer_is_asked_for_what_it_signs_also_by_who_signs_nothing() -> None:
-    peer = Peer(PEER, Dialling("127.0.0.1:1", None), lambda: HELLO)
+    peer = Peer(PEER, Dialling("127.0.0.1:1", None), peer_callbacks(hello=lambda: HELLO))
     peer.connected = True
     requests = peer._outgoing(peer._streams)
     assert (await anext(requests)).hello == HELLO
@@ -334,8 +340,8 @@ async def test_a_peer_is_asked_for_what_it_signs_also_by_who_signs_nothing() -> 
 
 
 def test_what_waits_for_a_peer_counts_with_all_that_it_holds() -> None:
-    peer, lost = Peer(PEER, Dialling("127.0.0.1:1", None), pb.PeerHello), list[NodeId]()
-    peer.lost = lost.append
+    peer, lost = Peer(PEER, Dialling("127.0.0.1:1", None), peer_callbacks()), list[NodeId]()
+    peer.callbacks = peer_callbacks(lost=lost.append)
     message = ReadResponse(OTHER, PEER, Term(1), bytes(MAX_QUEUED_BYTES // 4), Index(1))
     for _ in range(5):
         peer.send(message)
@@ -447,6 +453,8 @@ async def test_a_greeting_is_made_when_the_connection_is_up() -> None:
             return lambda _: streaming()
 
     way = SimpleNamespace(open=Channel)
-    peer = Peer(PEER, cast("Any", SimpleNamespace(way=lambda _: way)), lambda: HELLO)
+    peer = Peer(
+        PEER, cast("Any", SimpleNamespace(way=lambda _: way)), peer_callbacks(hello=lambda: HELLO)
+    )
     await peer._dial(0)
     assert greeted_in == [state.READY]

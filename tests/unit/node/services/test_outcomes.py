@@ -19,8 +19,7 @@ from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.submission import Submission, settled
-from twinledger.node.ordering.turns import Account
-from twinledger.node.pieces import PIECE
+from twinledger.node.ordering.turns import PIECE, Account
 from twinledger.node.services.outcomes import Outcomes
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location
