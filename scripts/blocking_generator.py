@@ -25,7 +25,7 @@ _OWN_BODIES: Final = {
     def submit_many(
         self, items: Iterable[ManyItem], *, window: int = WINDOW, wait: Wait = Wait.COMMITTED,
         timeout_seconds: float | None = None,
-    ) -> Iterator[Outcome]:
+    ) -> Iterator[TransactionResult]:
         \"""As `Ledger.submit_many`; `items` is read in the caller's thread and may block.\"""
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
         return self._thread.pump(pipeline, window, map(self._async.signed, items))

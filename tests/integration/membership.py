@@ -71,7 +71,7 @@ class Membership:
         deadline = time.monotonic() + WITHIN_S
         while True:
             found = await self.ledger.consortium(timeout_seconds=WITHIN_S)
-            votes = {node.node_id: node.voter for m in found.members for node in m.nodes}
+            votes = {str(node.node_id): node.voter for _, node in found.consortium.nodes}
             if set(votes) == wanted and all(votes[entry.name] for entry in entries):
                 return
             assert time.monotonic() < deadline, f"{votes}, not {wanted}"
@@ -128,7 +128,9 @@ class Membership:
     async def decide(self, change: Change, voters_not: str = "") -> None:
         """Have the members propose a change and vote for it."""
         members = [m for m in self.devnet.layout.members if m != voters_not]
-        planned = (await self.ledger.governed(timeout_seconds=WITHIN_S)).plan(change)
+        planned = (
+            await self.ledger.consortium(allow_uncertified=True, timeout_seconds=WITHIN_S)
+        ).plan(change)
         made = await self.ledger.submit(
             propose(planned.ground, planned.change),
             authors=[self._admin(members[0])],

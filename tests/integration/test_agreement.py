@@ -12,7 +12,7 @@ from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 from tests.integration.accounts import one_leader, same_head
 from tests.integration.calling import calling_as
 from tests.transport_keys import channel
-from twinledger.client import Receipt, connect
+from twinledger.client import TransactionReceipt, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -49,7 +49,7 @@ async def send_a_hundred_times(devnet: Devnet, layout: Layout) -> None:
         signed = ledger.sign(op.update_twin("counter", [op.increment_property("count", 1)]))
         leader = await one_leader(layout)
 
-        async def send(number: int) -> Receipt:
+        async def send(number: int) -> TransactionReceipt:
             # Each caller begins at another node and knows the others when that one fails it.
             begin = number % len(layout.nodes)
             addresses = layout.client_addresses[begin:] + layout.client_addresses[:begin]

@@ -59,7 +59,9 @@ async def send_half_a_character(ledger: Ledger, layout: Layout) -> None:
 async def admit_while_being_removed(ledger: Ledger, layout: Layout) -> None:
     """A member casts the deciding vote for its own removal, and admits somebody with it."""
     first, second, *_, last = (layout.identity(f"{name}/admin") for name in layout.members)
-    planned = (await ledger.governed()).plan(RemoveMember(MemberName(layout.members[-1])))
+    planned = (await ledger.consortium(allow_uncertified=True)).plan(
+        RemoveMember(MemberName(layout.members[-1]))
+    )
     made = await ledger.submit(propose(planned.ground, planned.change), authors=[first])
     approve = vote(int(made.events[0].subject), planned.hash, approve=True)
     await ledger.submit(approve, authors=[second])

@@ -73,7 +73,10 @@ def test_every_read_is_proven_and_tells_what_the_plain_one_tells(world: World):
             for one, other in (
                 (await ledger.twins.get("pump-7"), await plain.twins.get("pump-7")),
                 (await ledger.consortium(), await plain.consortium()),
-                (await ledger.governed(), await plain.governed()),
+                (
+                    await ledger.consortium(allow_uncertified=True),
+                    await plain.consortium(allow_uncertified=True),
+                ),
                 (await ledger.proposals(), await plain.proposals()),
                 (await all_of(ledger.twins.list()), await all_of(plain.twins.list())),
                 (

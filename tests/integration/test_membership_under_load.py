@@ -61,7 +61,7 @@ async def _tell(running: list[Devnet], story: Story, think_s: float) -> None:
             await check_node(layout, address, accounts, height)
         await check_counters(ledger, accounts, CALLS)
         proof = await ledger.prove(proofs.head(), timeout_seconds=WITHIN_S)
-        changes = (await ledger.governed()).consortium.set_number
+        changes = (await ledger.consortium(allow_uncertified=True)).consortium.set_number
     assert not accounts.failed
     print(f"{len(accounts.acknowledged)} acknowledged, {len(accounts.unknown)} unknown")
     assert accounts.acknowledged

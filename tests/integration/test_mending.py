@@ -55,10 +55,10 @@ async def _propose(layout: Layout) -> None:
     """Proposes a change; the same client sees its proposal at once."""
     change = ChangeRules((("remove_member_percent", 60),))
     async with connect(profile=layout.profile, identity=layout.identity("utility/admin")) as ledger:
-        ground = (await ledger.governed()).plan(change).ground
+        ground = (await ledger.consortium(allow_uncertified=True)).plan(change).ground
         await ledger.submit(propose(ground, change))
         assert [each.change for each in await ledger.proposals()] == [change]
-        assert len((await ledger.governed()).nodes) >= 2
+        assert len((await ledger.consortium(allow_uncertified=True)).reported_by) >= 2
 
 
 def _replace(devnet: Path, said: Any) -> None:

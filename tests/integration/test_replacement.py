@@ -79,7 +79,7 @@ async def voting(ledger: Ledger, layout: Layout, name: str) -> None:
     deadline = time.monotonic() + WITHIN_S
     while True:
         now = await ledger.consortium(timeout_seconds=WITHIN_S)
-        votes = {node.node_id: node.voter for m in now.members for node in m.nodes}
+        votes = {str(node.node_id): node.voter for _, node in now.consortium.nodes}
         if votes.get(name):
             return
         assert time.monotonic() < deadline, votes
@@ -90,7 +90,7 @@ async def address_of(ledger: Ledger, layout: Layout) -> str:
     """Where the ledger says that the new node is; the profile learns it too."""
     now = await ledger.consortium(timeout_seconds=WITHIN_S)
     layout.profile.with_nodes(now.trusted_nodes, now.height).save(profile_path(layout.path))
-    (found,) = (n for m in now.members for n in m.nodes if n.node_id == NEW)
+    (found,) = (n for _, n in now.consortium.nodes if n.node_id == NEW)
     return found.client_address
 
 

@@ -49,7 +49,7 @@ async def twinledger(*arguments: str | Path) -> Any:
 
 async def new_keys_of_all_members(layout: Layout, ledger: Ledger) -> None:
     """Witness and log keys of every node, the admin key of every member."""
-    before = await ledger.consortium()
+    before = (await ledger.consortium()).consortium
     for node in layout.nodes:
         settings, connection = of_operator(layout, node)
         done = await asyncio.to_thread(rotate_signing, settings, connection, [WITNESS, LOG])
@@ -63,7 +63,7 @@ async def new_keys_of_all_members(layout: Layout, ledger: Ledger) -> None:
         )
         key_path(layout.path, made.name).unlink()
         made.save(key_path(layout.path, made.name))
-    after = await ledger.consortium()
+    after = (await ledger.consortium()).consortium
     for old_member, new_member in zip(before.members, after.members, strict=True):
         for was, now in zip(old_member.nodes, new_member.nodes, strict=True):
             assert was.witness_key != now.witness_key

@@ -86,7 +86,9 @@ async def check_serves(membership: Membership, restarted: NodeEntry) -> None:
     layout = devnet.layout
     await all_certified(layout)  # until then a node that has just joined serves older heads
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
-        assert len((await ledger.consortium(timeout_seconds=WITHIN_S)).members) == len(layout.nodes)
+        assert len((await ledger.consortium(timeout_seconds=WITHIN_S)).consortium.members) == len(
+            layout.nodes
+        )
         change = op.update_twin("pump", [op.increment_property("count", 1)])
         await ledger.submit(change, certified=True, timeout_seconds=WITHIN_S)
         assert not ledger.uncertified_height

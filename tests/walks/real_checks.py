@@ -155,7 +155,7 @@ async def _voting(up: Layout, recorded: set[str]) -> None:
     async with _client(up) as ledger:
         while True:
             found = await ledger.consortium(timeout_seconds=WITHIN_S)
-            votes = {node.node_id: node.voter for m in found.members for node in m.nodes}
+            votes = {str(node.node_id): node.voter for _, node in found.consortium.nodes}
             if set(votes) == recorded and all(votes[node.name] for node in up.nodes):
                 return
             assert time.monotonic() < deadline, f"{votes}, not all of {recorded}"

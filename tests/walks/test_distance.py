@@ -51,7 +51,7 @@ def test_a_client_reads_while_it_keeps_writing(what: str) -> None:
             await asyncio.sleep(1.5)
             async with asyncio.timeout(10 * world.network.round_trip_s):
                 if what == "governed":
-                    await ledger.governed()
+                    await ledger.consortium(allow_uncertified=True)
                 else:
                     await asyncio.gather(*(ledger.twins.get(TWIN) for _ in range(20)))
 

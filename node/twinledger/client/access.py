@@ -8,7 +8,7 @@ from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.operations import Operation
 from twinledger.client.reading.reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
-from twinledger.client.records.receipts import Receipt
+from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.credentials.identity import Identity
 from twinledger.twins.access_rules import Effect, Permission
 
@@ -38,7 +38,7 @@ class Access:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Gives a subject permissions at and below a path, in place of those it was given there.
 
         From the block time `expires_at` on the rule counts no more.
@@ -58,7 +58,7 @@ class Access:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Takes permissions from a subject at and below a path, whatever is granted there or above.
 
         It is a rule too, and stays until it expires or is dropped.
@@ -79,7 +79,7 @@ class Access:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Takes the rule with this path, subject and effect out of the policy.
 
         Raises:
@@ -102,7 +102,7 @@ class Access:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Demands that so many of the parties sign what is done at and below a path.
 
         It takes the place of the sign-off at that path, if there is one, with its signatures.
@@ -121,7 +121,7 @@ class Access:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Lifts the sign-off at a path, with the signatures that it demands itself.
 
         Raises:
@@ -140,7 +140,7 @@ class Access:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Hands a twin over; `authors`: one who may, and an admin or operator of the new owner."""
         operation = operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
         return await self._submit(operation, authors, timeout_seconds)
@@ -171,6 +171,6 @@ class Access:
 
     async def _submit(
         self, operation: Operation, authors: Sequence[Identity], timeout_seconds: float | None
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         transaction = self._session.sign([operation], authors)
         return receipt_of(await self._session.submit(transaction, timeout_seconds=timeout_seconds))

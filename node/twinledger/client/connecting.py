@@ -17,14 +17,14 @@ from twinledger.client.ledger import Ledger
 from twinledger.client.reading.head_file import HeadFile
 from twinledger.client.reading.light import Light
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.reading.proven_records import consortium_of
+from twinledger.client.reading.single_node import ask_consortium
 from twinledger.client.reading.verified_reads import VerifiedReads
-from twinledger.client.records.consortium import Consortium, ask_consortium
 from twinledger.client.sending.ledger_time import LIFETIME_US
-from twinledger.consortium import members
+from twinledger.consortium.members import Consortium
 from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.credentials.profile import Profile, TrustedNode
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
 
@@ -165,7 +165,8 @@ class Connecting:
             self._begin(found.chain_id)
             # Nothing is encrypted, so an address is no more trusted than whoever told it.
             if self._discover:
-                session.nodes.learn(Endpoint(address) for address in found.client_addresses)
+                nodes = Consortium.decode(found.record).nodes
+                session.nodes.learn(Endpoint(node.client_address) for _, node in nodes)
         else:
             self._begin(session.chain_id)
             # At once: each of the two costs a round trip.
@@ -178,18 +179,17 @@ class Connecting:
         reads = VerifiedReads(session, self._light) if self._verify else PlainReads(session)
         return Ledger(session, reads)
 
-    async def _served(self, deadline: Deadline) -> Consortium:
+    async def _served(self, deadline: Deadline) -> GetConsortiumResponse:
         """What a node says of the consortium, once one serves the chain that is meant."""
         session = self._session
 
-        async def attempt(node: Node, seconds: float) -> Consortium:
+        async def attempt(node: Node, seconds: float) -> GetConsortiumResponse:
             response = await ask_consortium(node, seconds)
-            found = Consortium.from_message(response)
-            if session.chain_id not in (b"", found.chain_id):
-                said = f"{node.address} serves {found.chain_id.hex()}"
+            if session.chain_id not in (b"", response.chain_id):
+                said = f"{node.address} serves {response.chain_id.hex()}"
                 raise LedgerError(Code.WRONG_CHAIN, said)
             session.time.claim(*_time_of(response))
-            return found
+            return response
 
         return await session.ask(attempt, deadline.remaining)
 
@@ -255,9 +255,9 @@ class Connecting:
         profile = self._session.profile
         if profile is None or profile.insecure:
             return
-        found = consortium_of(standing.chain_id, standing.consortium, standing.size - 1)
-        self._session.nodes.learn_members(found.owners)
-        moved = profile.with_nodes(found.trusted_nodes, found.height)
+        nodes = standing.consortium.nodes
+        self._session.nodes.learn_members({node.client_address: member for member, node in nodes})
+        moved = profile.with_nodes((TrustedNode.of(node) for _, node in nodes), standing.size - 1)
         if moved.nodes == profile.nodes:
             return
         self._session.profile = moved
@@ -271,5 +271,5 @@ class Connecting:
 
 def _time_of(said: GetConsortiumResponse) -> tuple[int, int]:
     """The newest block's time, and how long a transaction may live after it."""
-    limits = members.Consortium.decode(said.record).limits
+    limits = Consortium.decode(said.record).limits
     return said.block_time_us, limits.max_lifetime_us

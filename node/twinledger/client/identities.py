@@ -7,10 +7,9 @@ from twinledger.client import operations, wire
 from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.operations import Operation, rotate_key
 from twinledger.client.reading.reads import Reads
-from twinledger.client.records.consortium import IdentityRecord
-from twinledger.client.records.governance import read_governed
-from twinledger.client.records.receipts import Receipt
-from twinledger.consortium.identities import endorse_admin
+from twinledger.client.reading.single_node import read_consortium
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.roles import Role
@@ -36,7 +35,7 @@ class Identities:
         valid_until: datetime | int = 0,
         key_proof: bytes = b"",
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Admits an identity (member/name) with its Ed25519 public key, 32 bytes.
 
         It may sign from the block time `valid_from` on and until before `valid_until`; 0 sets no
@@ -46,7 +45,7 @@ class Identities:
         endorsement = None
         if role is Role.ADMIN:
             signer, name = self._session.signer(), names.identity(identity)
-            now = await self._session.read(read_governed, timeout_seconds)
+            now = await self._session.read(read_consortium, timeout_seconds)
             endorsement = endorse_admin(
                 now.consortium, self._session.chain_id, signer, name, public_key
             )
@@ -55,7 +54,9 @@ class Identities:
         )
         return await self._submit(operation, timeout_seconds)
 
-    async def revoke(self, identity: str, *, timeout_seconds: float | None = None) -> Receipt:
+    async def revoke(
+        self, identity: str, *, timeout_seconds: float | None = None
+    ) -> TransactionReceipt:
         """Revokes an identity for ever; its name is never used again."""
         return await self._submit(operations.revoke_identity(identity), timeout_seconds)
 
@@ -67,14 +68,14 @@ class Identities:
         author: Identity | None = None,
         key_proof: bytes = b"",
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Gives an identity another Ed25519 key, 32 bytes; the old one signs nothing more.
 
         The identity itself signs, or an admin of its member: `author`, or else this client's own.
         An admin's new key needs its `Identity.key_proof`.
         """
         signer, name = self._session.signer(author), names.identity(identity)
-        now, endorsement = await self._session.read(read_governed, timeout_seconds), None
+        now, endorsement = await self._session.read(read_consortium, timeout_seconds), None
         member = now.consortium.member(names.member_of(name))
         if member and name in map(member.identity, member.admins):
             endorsement = endorse_admin(
@@ -98,6 +99,6 @@ class Identities:
 
     async def _submit(
         self, operation: Operation, timeout_seconds: float | None, author: Identity | None = None
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         transaction = self._session.sign([operation], [author] if author else [])
         return receipt_of(await self._session.submit(transaction, timeout_seconds=timeout_seconds))

@@ -18,7 +18,8 @@ from typing import Any, Final
 
 from twinledger.client.wire import PropertyValue
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 
 _BYTES: Final = "$bytes"
 _TIME: Final = "$time_us"

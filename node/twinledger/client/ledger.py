@@ -13,26 +13,27 @@ from twinledger.client.operations import Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead, verified
 from twinledger.client.reading.agreement import executed_height
 from twinledger.client.reading.reads import Reads
+from twinledger.client.reading.single_node import read_evidence, read_status
 from twinledger.client.reading.truncation import naming_truncation
 from twinledger.client.records.chain import Block, Head, NodeStatus
-from twinledger.client.records.consortium import Consortium
-from twinledger.client.records.evidence import ListedEvidence, read_evidence
-from twinledger.client.records.governance import Governed
-from twinledger.client.records.receipts import Cursor, Receipt, TransactionStatus, Wait
+from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client.records.evidence import ListedEvidence
+from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.sending.many import ManyItem, outcomes_of
 from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.client.sending.window import Outcome
+from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
 from twinledger.consensus import NodeId
 from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
-from twinledger.v1 import ledger_service_pb2, operator_service_pb2
+from twinledger.v1 import ledger_service_pb2
 
 WINDOW: Final = 1024
 """How many transactions `submit_many` keeps in flight unless told otherwise."""
@@ -110,7 +111,7 @@ class Ledger:
         authors: Sequence[Identity] = (),
         certified: bool = False,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Signs operations that succeed or fail together, and waits until a block holds them.
 
         With `certified` it waits until a quorum of the members has signed a head above that block,
@@ -134,7 +135,7 @@ class Ledger:
         *,
         certified: bool = False,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Sends signed bytes, again if need be, and waits as `submit` does.
 
         Raises:
@@ -188,7 +189,7 @@ class Ledger:
         window: int = WINDOW,
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: float | None = None,
-    ) -> AsyncGenerator[Outcome, None]:
+    ) -> AsyncGenerator[TransactionResult, None]:
         """Sends many transactions fast; yields each one's outcome when known, in any order.
 
         At most `window` are in flight: `items` is asked for more only as outcomes are taken. A
@@ -297,20 +298,21 @@ class Ledger:
         """
         return self._reads.watch(twin_ids, prefix, after)
 
-    async def consortium(self, *, timeout_seconds: float | None = None) -> Consortium:
-        """The members and their nodes."""
-        return await self._reads.consortium(timeout_seconds)
+    async def consortium(
+        self, *, allow_uncertified: bool = False, timeout_seconds: float | None = None
+    ) -> ConsortiumState:
+        """Returns the members with their admins and nodes, and the limits and rules they agreed on.
 
-    async def governed(self, *, timeout_seconds: float | None = None) -> Governed:
-        """What the members agreed on, from which changes are planned.
-
-        While too few members' nodes sign, it is the newest that several of them say alike
-        (`Governed.basis`), and not certified: members need it to mend just that.
+        Args:
+            allow_uncertified: While too few members' nodes sign heads, return the newest state that
+                several of them report alike (see `ConsortiumState.basis`). Members need that state
+                to plan the change that restores certification.
+            timeout_seconds: How long to try.
 
         Raises:
-            LedgerError: NOT_AGREED.
+            LedgerError: NOT_AGREED if an uncertified state is due and too few nodes agree on it.
         """
-        return await self._reads.governed(timeout_seconds)
+        return await self._reads.consortium(timeout_seconds, allow_uncertified=allow_uncertified)
 
     async def endorse(
         self,
@@ -332,12 +334,12 @@ class Ledger:
 
         Raises:
             LedgerError: NODE_NOT_FOUND; BAD_REQUEST when there is nobody to sign; NOT_AGREED, as
-                `governed` does.
+                `consortium` does.
         """
         signer = self._session.signer(admin)
         # The newest record counts, certified or not: a key may be replaced just because nothing can
         # be certified without it. One node alone could name a wrong key, and have it refused.
-        now = await self.governed(timeout_seconds=timeout_seconds)
+        now = await self.consortium(allow_uncertified=True, timeout_seconds=timeout_seconds)
         successor = NodeId(successor_id or node_id)
         return endorse_witness(
             now.consortium, self.chain_id, signer, NodeId(node_id), public_key, successor
@@ -346,7 +348,7 @@ class Ledger:
     async def proposals(self, *, timeout_seconds: float | None = None) -> list[Proposal]:
         """The newest proposals, at most a thousand, the newest first.
 
-        While too few members' nodes sign they are as several of them say alike, as in `governed`.
+        While too few members' nodes sign they are as several of them agree, as in `consortium`.
 
         Raises:
             LedgerError: NOT_AGREED.
@@ -367,12 +369,7 @@ class Ledger:
 
     async def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
         """How the node that this client talks to is."""
-
-        async def attempt(node: Node, seconds: float) -> NodeStatus:
-            request = operator_service_pb2.GetStatusRequest()
-            return NodeStatus.from_message(await node.operator.GetStatus(request, timeout=seconds))
-
-        return await self._session.ask(attempt, timeout_seconds)
+        return await self._session.ask(read_status, timeout_seconds)
 
     def node(self, name: str) -> OperatedNode:
         """One node, by its id or client address: for the admins and operators of its member."""

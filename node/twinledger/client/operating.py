@@ -11,8 +11,10 @@ from typing import Final, TypeVar
 from twinledger.client.connection.attempts import Attempts, Deadline
 from twinledger.client.connection.nodes import Node
 from twinledger.client.connection.session import Session
+from twinledger.client.reading.single_node import read_status
 from twinledger.client.records.chain import NodeStatus
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.v1 import operator_service_pb2
 
 Answer = TypeVar("Answer")
@@ -56,12 +58,7 @@ class OperatedNode:
 
     async def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
         """How it is; auditors and the staff of other members may ask too."""
-
-        async def attempt(node: Node, seconds: float) -> NodeStatus:
-            request = operator_service_pb2.GetStatusRequest()
-            return NodeStatus.from_message(await node.operator.GetStatus(request, timeout=seconds))
-
-        return await self._run(attempt, timeout_seconds)
+        return await self._run(read_status, timeout_seconds)
 
     async def transfer_leadership(
         self, to: str | None = None, *, timeout_seconds: float | None = None

@@ -8,7 +8,7 @@ from twinledger.client import operations, wire
 from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.operations import Operation
 from twinledger.client.reading.reads import Reads
-from twinledger.client.records.receipts import Receipt
+from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.client.wire import Value
 from twinledger.v1 import twin_service_pb2
@@ -50,7 +50,7 @@ class Twins:
         desired: Mapping[str, Value] | None = None,
         observed_at: datetime | int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Creates a twin with its first properties, by path: reported in `set`, and `desired`."""
         changes = operations.changes_of(reported=set, desired=desired)
         operation = operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)
@@ -67,7 +67,7 @@ class Twins:
         expected_version: int | None = None,
         observed_at: datetime | int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Changes properties, by path, in the order: `delete`, `set`, `increment`, `desired`.
 
         With `expected_version` it fails with VERSION_MISMATCH unless the twin has that version.
@@ -88,7 +88,7 @@ class Twins:
         *,
         expected_version: int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Adds the relationship `name` from one twin to another."""
         operation = operations.relate(source_id, name, target_id, expected_version=expected_version)
         return await self._submit(operation, timeout_seconds)
@@ -101,7 +101,7 @@ class Twins:
         *,
         expected_version: int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Removes a relationship."""
         operation = operations.unrelate(
             source_id, name, target_id, expected_version=expected_version
@@ -115,7 +115,7 @@ class Twins:
         successor: str = "",
         expected_version: int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Ends a twin's life; `successor` names the twin that takes its place."""
         operation = operations.retire_twin(
             twin_id, successor=successor, expected_version=expected_version
@@ -199,6 +199,8 @@ class Twins:
         )
         return await self._reads.trace(request, timeout_seconds)
 
-    async def _submit(self, operation: Operation, timeout_seconds: float | None) -> Receipt:
+    async def _submit(
+        self, operation: Operation, timeout_seconds: float | None
+    ) -> TransactionReceipt:
         transaction = self._session.sign([operation])
         return receipt_of(await self._session.submit(transaction, timeout_seconds=timeout_seconds))

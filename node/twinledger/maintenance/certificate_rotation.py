@@ -9,9 +9,8 @@ from typing import Final
 
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.client import Ledger, NodeRecord, Operation, OutcomeUnknown, Profile
+from twinledger.client import Ledger, Node, Operation, OutcomeUnknown, Profile
 from twinledger.client.operations import update_node
-from twinledger.client.reading.proven_records import consortium_of
 from twinledger.credentials.diagnosis import look
 from twinledger.credentials.key_files import read_key, read_public
 from twinledger.credentials.node_keys import (
@@ -68,7 +67,7 @@ def rotate(
     folder, node_id = settings.keys.folder, settings.node.id
     passphrase = usual_passphrase(folder)
     record = record_of(connection, node_id)
-    before = [der for der, _ in record.certificates]
+    before = [each.der for each in record.certificates]
     held = public_transports(folder)
     certificate = add_transport(folder, owner(settings), passphrase)
     changes = _changes(node_id, before, certificate, _until(valid_days), drop_old=drop_old)
@@ -83,9 +82,9 @@ def rotate(
     return Rotation(certificate, height, shown)
 
 
-def _check_dropped(record: NodeRecord, certificate: bytes) -> None:
+def _check_dropped(record: Node, certificate: bytes) -> None:
     """A receipt is one node's word, and that node may be the one that has the leaked key."""
-    if [der for der, _ in record.certificates] != [certificate]:
+    if [each.der for each in record.certificates] != [certificate]:
         detail = (
             f"an old certificate of {record.node_id} still counts, in spite of the receipt; "
             "run this again with --node and a node of another member"
@@ -100,7 +99,7 @@ def renew(settings: Configuration, connection: Connection, *, valid_days: int) -
         LedgerError: what keeps the record from being changed.
     """
     record = record_of(connection, settings.node.id)
-    certificate, _ = record.certificates[-1]
+    certificate = record.certificates[-1].der
     change = update_node(settings.node.id, add_certificate=(certificate, _until(valid_days)))
     height = connection.run(lambda ledger: send(ledger, [change]))
     return Rotation(certificate, height, shown=None)
@@ -125,15 +124,14 @@ def usual_passphrase(folder: Path) -> bytes | None:
     return passphrase
 
 
-def record_of(connection: Connection, node_id: str) -> NodeRecord:
+def record_of(connection: Connection, node_id: str) -> Node:
     """A node's record as the ledger has it, or NO_SUCH_NODE."""
 
-    async def work(ledger: Ledger) -> NodeRecord:
-        now = await ledger.governed()
-        for member in consortium_of(ledger.chain_id, now.consortium, now.height).members:
-            for node in member.nodes:
-                if node.node_id == node_id:
-                    return node
+    async def work(ledger: Ledger) -> Node:
+        now = await ledger.consortium(allow_uncertified=True)
+        for _, node in now.consortium.nodes:
+            if node.node_id == node_id:
+                return node
         raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the ledger does not have it")
 
     return connection.run_up_to_date(work)

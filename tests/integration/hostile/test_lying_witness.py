@@ -100,7 +100,9 @@ def disqualify(consortium: Consortium, found: ListedEvidence, liar: str) -> None
         with pytest.raises(Rejected) as again:
             await ledger.submit(submit_evidence(found.content))
         assert again.value.code is Code.WITNESS_DISQUALIFIED
-        nodes = {n.node_id: n for m in (await ledger.consortium()).members for n in m.nodes}
+        nodes = {
+            n.node_id: n for m in (await ledger.consortium()).consortium.members for n in m.nodes
+        }
         assert [name for name, node in nodes.items() if node.disqualified] == [node_id_of(HOSTILE)]
         assert any("is disqualified" in each for each in (await ledger.status()).warnings)
         return receipt.height

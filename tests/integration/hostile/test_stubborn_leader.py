@@ -46,7 +46,9 @@ async def vote_out_the_leader(devnet: Devnet) -> None:
                     await own.node(leader).transfer_leadership(hostile.name)
             except LedgerError:
                 continue  # another one led by then
-        planned = (await ledger.governed()).plan(RemoveMember(MemberName(hostile.member)))
+        planned = (await ledger.consortium(allow_uncertified=True)).plan(
+            RemoveMember(MemberName(hostile.member))
+        )
         made = await ledger.submit(propose(planned.ground, planned.change))
         approval = vote(int(made.events[0].subject), planned.hash, approve=True)
         for admin in admins[1:]:
@@ -58,6 +60,6 @@ async def vote_out_the_leader(devnet: Devnet) -> None:
 async def gone(ledger: Ledger) -> None:
     """Wait until nobody orders any more who left the ledger."""
     deadline = time.monotonic() + WITHIN_S
-    while leaving := (await ledger.governed()).consortium.leaving:
+    while leaving := (await ledger.consortium(allow_uncertified=True)).consortium.leaving:
         assert time.monotonic() < deadline, f"{leaving[0][1].node_id} orders on"
         await asyncio.sleep(0.2)

@@ -10,16 +10,18 @@ from tests.unit.client.fake_node import FakeNode
 from twinledger.cli.twins.access_rendering import reason
 from twinledger.client import (
     AccessDecision,
-    AccessRule,
     Effect,
     Ground,
     Identity,
     Operation,
     Permission,
+    Rule,
     SignOff,
+    Subject,
 )
 from twinledger.client import operations as build
 from twinledger.ledger.transaction import operation_messages
+from twinledger.twins.access_rules import PolicyPath
 from twinledger.v1 import transaction_pb2
 
 READ, WRITE, TRANSFER = Permission.READ, Permission.WRITE, Permission.TRANSFER
@@ -131,9 +133,10 @@ def test_an_explanation_names_what_was_asked_and_what_decides(talk: Run, node: F
     assert (decision["ground"], decision["rule"]) == ("closed", None)
 
 
-RULE = AccessRule("reported", "member:maker", Effect.GRANT, READ | WRITE, None)
-REVOKING = AccessRule("", "everyone", Effect.REVOKE, WRITE, None)
-SIGN_OFF = SignOff("reported", WRITE, 2, ("member:maker", "member:utility"), None)
+MAKER = Subject.parse("member:maker")
+RULE = Rule(PolicyPath("reported"), MAKER, Effect.GRANT, READ | WRITE, None)
+REVOKING = Rule(PolicyPath(""), Subject.parse("everyone"), Effect.REVOKE, WRITE, None)
+SIGN_OFF = SignOff(PolicyPath("reported"), WRITE, 2, (MAKER, Subject.parse("member:utility")), None)
 
 
 @pytest.mark.parametrize(

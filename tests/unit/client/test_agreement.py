@@ -20,7 +20,8 @@ from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import agreement, verified_reads
 from twinledger.client.reading.agreement import agreed
-from twinledger.client.records.governance import Governed, read_proposals
+from twinledger.client.reading.single_node import read_proposals
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.consortium.protocol import GENESIS_PROTOCOL
@@ -111,8 +112,9 @@ async def test_an_endorsement_names_the_key_that_members_agree_on(nodes) -> None
     world, node_id, fresh = World.of(4), NodeId("a-1"), bytes(32)
 
     class Reads:
-        async def governed(self, _: float | None) -> Governed:
-            return Governed(world.consortium, GENESIS_PROTOCOL, 5)
+        async def consortium(self, _: float | None, *, allow_uncertified: bool) -> ConsortiumState:
+            assert allow_uncertified
+            return ConsortiumState(world.consortium, GENESIS_PROTOCOL, 5)
 
     (liar,) = nodes(1)
     admin = Identity.generate("a/admin")
@@ -132,7 +134,7 @@ async def test_members_govern_before_anything_was_ever_certified(nodes, monkeypa
     monkeypatch.setattr(verified_reads, "_FIRST_SECONDS", 0.1)
     up = nodes(3)
     async with connect([each.address for each in up], insecure=True) as ledger:
-        assert len((await ledger.governed()).nodes) == len(up)
+        assert len((await ledger.consortium(allow_uncertified=True)).reported_by) == len(up)
         assert await ledger.proposals() == []
 
 

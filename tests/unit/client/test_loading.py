@@ -21,8 +21,10 @@ def loaded_by(statement: str) -> set[str]:
 
 
 def imports_that_type_checkers_see() -> list[tuple[str, str]]:
-    """Module and name of everything that the package's first file imports from its own modules."""
-    tree = ast.parse(Path(twinledger.client.__file__).read_text(encoding="utf-8"))
+    """Module and name of everything that the package's stub imports from its own modules."""
+    tree = ast.parse(
+        Path(twinledger.client.__file__).with_suffix(".pyi").read_text(encoding="utf-8")
+    )
     found = [
         (node.module or "", alias.name)
         for node in ast.walk(tree)
@@ -34,7 +36,7 @@ def imports_that_type_checkers_see() -> list[tuple[str, str]]:
 
 def test_every_public_name_is_what_type_checkers_take_it_for():
     seen = imports_that_type_checkers_see()
-    assert sorted(name for _, name in seen) == sorted(twinledger.client.__all__)
+    assert sorted(name for _, name in seen) == sorted(vars(twinledger.client)["__all__"])
     for module, name in seen:
         home = import_module(module)
         there = getattr(home, name, None) or import_module(f"{module}.{name}")

@@ -94,7 +94,7 @@ async def consortium(ledger: Ledger) -> object:
 
 
 async def governed(ledger: Ledger) -> object:
-    return await ledger.governed()
+    return await ledger.consortium(allow_uncertified=True)
 
 
 async def identities(ledger: Ledger) -> object:

@@ -131,7 +131,7 @@ async def test_blocks_heads_and_nodes_are_read(node: FakeNode, identity: Identit
     assert block.header_hash == block.header.hash()
     assert head.header_hash == head.header.hash()
     assert status.role is NodeRole.LEADER
-    assert consortium.client_addresses == (node.address,)
+    assert [each.client_address for _, each in consortium.consortium.nodes] == [node.address]
     assert raised.value.code is Code.BLOCK_NOT_FOUND
 
 

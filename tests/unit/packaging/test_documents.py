@@ -42,7 +42,7 @@ def test_the_python_example_names_what_the_sdk_has() -> None:
         for alias in node.names
     ]
     assert imported
-    assert set(imported) <= set(client.__all__)
+    assert set(imported) <= set(vars(client)["__all__"])
     called = re.findall(r"ledger\.twins\.(\w+)\(", example)
     assert len(called) >= 3
     assert all(hasattr(Twins, name) for name in called)

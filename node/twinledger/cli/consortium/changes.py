@@ -23,9 +23,9 @@ from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.rendering import receipt_json
-from twinledger.client import Ledger, NodeStatus, OperatedNode, Receipt
+from twinledger.client import Ledger, NodeStatus, OperatedNode, TransactionReceipt
 from twinledger.client.operations import propose as propose_operation
-from twinledger.client.records.governance import Governed
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.changes import (
     AdmitMember,
@@ -117,8 +117,8 @@ def _changed(numbers: tuple[str, ...]) -> ChangeRules:
 def show_plan(change: Change, as_json: bool, connection: Connection) -> None:
     """Plans a change and tells what it would do."""
 
-    async def work(ledger: Ledger) -> tuple[Governed, Collection[NodeId]]:
-        return await ledger.governed(), await answering_nodes(ledger)
+    async def work(ledger: Ledger) -> tuple[ConsortiumState, Collection[NodeId]]:
+        return await ledger.consortium(allow_uncertified=True), await answering_nodes(ledger)
 
     now, answering = connection.run(work)
     planned = now.plan(change)
@@ -184,8 +184,8 @@ async def _who_stays(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, NodeS
 def propose(change: Change, as_json: bool, connection: Connection) -> None:
     """Plans a change and proposes exactly that."""
 
-    async def work(ledger: Ledger) -> Receipt:
-        now = await ledger.governed()
+    async def work(ledger: Ledger) -> TransactionReceipt:
+        now = await ledger.consortium(allow_uncertified=True)
         planned = now.plan(change)
         if not as_json:
             print_basis(now)

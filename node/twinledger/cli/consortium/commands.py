@@ -16,8 +16,7 @@ from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
 from twinledger.client import Consortium, Identity, Ledger, Member, Profile
-from twinledger.client.reading.proven_records import consortium_of
-from twinledger.client.records.governance import Governed
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.credentials.certificates import fingerprint
 from twinledger.files.user_files import replace_file
 
@@ -99,16 +98,17 @@ def init(folder: Path, identity: Path | None, sealed: bool, as_json: bool, **abo
 def show(as_json: bool, connection: Connection) -> None:
     """Shows the members and their nodes as the ledger has them."""
 
-    async def work(ledger: Ledger) -> tuple[Governed, Consortium]:
-        now = await ledger.governed()
-        return now, consortium_of(ledger.chain_id, now.consortium, now.height)
+    async def work(ledger: Ledger) -> tuple[ConsortiumState, bytes]:
+        return await ledger.consortium(allow_uncertified=True), ledger.chain_id
 
-    now, found = connection.run(work)
+    now, chain_id = connection.run(work)
+    found = now.consortium
     if as_json:
-        print_json({**_json(found), "basis": basis_json(now)})
+        about = {"chain_id": chain_id.hex(), "name": found.name, "height": now.height}
+        print_json({**about, **_json(found), "basis": basis_json(now)})
         return
     print_basis(now)
-    click.echo(f"{found.name}, chain {found.chain_id.hex()}, at height {found.height}")
+    click.echo(f"{found.name}, chain {chain_id.hex()}, at height {now.height}")
     print_table(
         ("MEMBER", "NODE", "PEER ADDRESS", "CLIENT ADDRESS", "VOTER", "CERTIFICATE UNTIL"),
         [row for member in found.members for row in _rows(member)],
@@ -154,7 +154,7 @@ def _rows(member: Member) -> list[tuple[object, ...]]:
             node.peer_address,
             node.client_address,
             node.voter,
-            time_text(node.certificates[-1][1]) if node.certificates else "-",
+            time_text(node.certificates[-1].valid_until_us) if node.certificates else "-",
         )
         for node in member.nodes
     ] or [(member.name, *("-",) * 5)]
@@ -162,9 +162,6 @@ def _rows(member: Member) -> list[tuple[object, ...]]:
 
 def _json(found: Consortium) -> dict[str, object]:
     return {
-        "chain_id": found.chain_id.hex(),
-        "name": found.name,
-        "height": found.height,
         "members": [
             {
                 "name": member.name,
@@ -177,8 +174,11 @@ def _json(found: Consortium) -> dict[str, object]:
                         "witness_key": node.witness_key.hex(),
                         "disqualified": node.disqualified,
                         "certificates": [
-                            {"fingerprint": fingerprint(der), "valid_until_us": until_us}
-                            for der, until_us in node.certificates
+                            {
+                                "fingerprint": fingerprint(each.der),
+                                "valid_until_us": each.valid_until_us,
+                            }
+                            for each in node.certificates
                         ],
                     }
                     for node in member.nodes

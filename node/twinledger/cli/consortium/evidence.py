@@ -10,7 +10,7 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.cli.shell.rendering import receipt_json
-from twinledger.client import Ledger, ListedEvidence, Receipt
+from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
 from twinledger.client.operations import submit_evidence
 from twinledger.client.records.evidence import check_for_chain
 from twinledger.files.user_files import read_file, write_new_file
@@ -83,7 +83,7 @@ def submit(witness: str | None, file: Path | None, as_json: bool, connection: Co
         raise click.UsageError("Name either a WITNESS or a --file.")
     content = _of(connection, witness or "").content if file is None else _read_file(file)
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         check_for_chain(content, ledger.chain_id)
         return await ledger.submit(submit_evidence(content))
 

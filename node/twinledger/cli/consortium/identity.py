@@ -18,8 +18,8 @@ from twinledger.client import (
     Ledger,
     LedgerError,
     OutcomeUnknown,
-    Receipt,
     Rejected,
+    TransactionReceipt,
 )
 from twinledger.client.operation_json import role_named
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
@@ -99,7 +99,7 @@ def add(
         made.save(out, new_passphrase(out, sealed))
         key, proof = made.public_key, made.key_proof
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.identities.admit(
             name,
             key or b"",
@@ -180,7 +180,7 @@ def _state(record: IdentityRecord, now_us: int) -> str:
 def revoke(name: str, as_json: bool, connection: Connection) -> None:
     """Revokes an identity for ever; its name is never used again."""
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.identities.revoke(name)
 
     receipt = connection.signing_for(name).run(work)
@@ -207,7 +207,7 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
     made.save(out, new_passphrase(out, sealed))
     connected = False
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         nonlocal connected
         connected = True
         return await ledger.identities.rotate(name, made.public_key, key_proof=made.key_proof)

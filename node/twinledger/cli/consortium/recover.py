@@ -221,16 +221,7 @@ def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
     """Writes the profile of the fresh nodes: whom a client trusts from now on."""
     found = _load(file)
     judge(found, at_fork(found).consortium, found.chain_id)
-    nodes = tuple(
-        TrustedNode(
-            node.node_id,
-            node.client_address,
-            node.peer_address,
-            tuple(each.der for each in node.certificates),
-        )
-        for join in found.members
-        for node in join.member.nodes
-    )
+    nodes = tuple(TrustedNode.of(node) for join in found.members for node in join.member.nodes)
     made = Profile(found.chain_id, nodes, found.fork.height + 1, key=key.resolve() if key else None)
     write_new_file(out, made.to_toml().encode())
     if as_json:

@@ -7,8 +7,8 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.output import print_fields, print_table, time_text
-from twinledger.client import Receipt
-from twinledger.client.records.governance import Governed
+from twinledger.client import TransactionReceipt
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.changes import AdmitMember, Change, ChangeProtocol
 from twinledger.consortium.files.join_file import JoinFile
@@ -30,7 +30,7 @@ _SAID: Final = {
 }
 
 
-def receipt_text(receipt: Receipt) -> str:
+def receipt_text(receipt: TransactionReceipt) -> str:
     """What became of a proposal or a vote, in a sentence."""
     (event,) = receipt.events
     return f"{_SAID[event.kind].format(event.subject, event.subject)} (block {receipt.height})"
@@ -42,14 +42,18 @@ def change_text(change: Change) -> str:
     return " ".join(text for text in values if text != "-")
 
 
-def print_basis(now: Governed) -> None:
+def print_basis(now: ConsortiumState) -> None:
     """On standard error, what an answer or a vote rests on."""
     click.echo(f"{now.basis[0].upper()}{now.basis[1:]}.", err=True)
 
 
-def basis_json(now: Governed) -> dict[str, Any]:
+def basis_json(now: ConsortiumState) -> dict[str, Any]:
     """What an answer rests on."""
-    return {"height": now.height, "certified": not now.nodes, "as_nodes_say": list(now.nodes)}
+    return {
+        "height": now.height,
+        "certified": not now.reported_by,
+        "as_nodes_say": list(now.reported_by),
+    }
 
 
 def change_json(change: Change) -> dict[str, Any]:

@@ -20,8 +20,8 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.rendering import receipt_json
-from twinledger.client import Ledger, Operation, Receipt, operations
-from twinledger.client.records.governance import Governed
+from twinledger.client import Ledger, Operation, TransactionReceipt, operations
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.changes import RemoveMember
 from twinledger.consortium.plan import ground_of
@@ -35,8 +35,12 @@ from twinledger.ledger.errors import Code, LedgerError
 def proposals(as_json: bool, connection: Connection) -> None:
     """Lists proposals, the newest first, decided ones too."""
 
-    async def work(ledger: Ledger) -> tuple[list[Proposal], Governed, int]:
-        return await ledger.proposals(), await ledger.governed(), ledger.now_us
+    async def work(ledger: Ledger) -> tuple[list[Proposal], ConsortiumState, int]:
+        return (
+            await ledger.proposals(),
+            await ledger.consortium(allow_uncertified=True),
+            ledger.now_us,
+        )
 
     found, now, now_us = connection.run(work)
     if as_json:
@@ -64,8 +68,8 @@ def vote(number: int, approve: bool | None, as_json: bool, connection: Connectio
     if approve is None:
         raise click.UsageError("say --approve or --reject: a vote cannot be taken back")
 
-    async def work(ledger: Ledger) -> Receipt:
-        found, now = await ledger.proposals(), await ledger.governed()
+    async def work(ledger: Ledger) -> TransactionReceipt:
+        found, now = await ledger.proposals(), await ledger.consortium(allow_uncertified=True)
         proposal = next((each for each in found if each.number == number), None)
         if proposal is None:
             raise LedgerError(Code.PROPOSAL_NOT_FOUND, f"{number}, {now.basis}")
@@ -135,8 +139,11 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
     file = read_join_file(join_file)
     (joining,) = file.member.nodes
 
-    async def work(ledger: Ledger) -> Receipt:
-        now, answering = await ledger.governed(), await answering_nodes(ledger)
+    async def work(ledger: Ledger) -> TransactionReceipt:
+        now, answering = (
+            await ledger.consortium(allow_uncertified=True),
+            await answering_nodes(ledger),
+        )
         if not as_json:
             print_basis(now)
         for warning in replacement_warnings(
@@ -176,14 +183,14 @@ def bring_node(join_file: Path, as_json: bool, connection: Connection) -> None:
         click.echo(f"{receipt.events[0].subject} is on record in block {receipt.height}.")
 
 
-def _submit(connection: Connection, operation: Operation) -> Receipt:
-    async def work(ledger: Ledger) -> Receipt:
+def _submit(connection: Connection, operation: Operation) -> TransactionReceipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.submit(operation)
 
     return connection.run(work)
 
 
-def _tell(receipt: Receipt, as_json: bool) -> None:
+def _tell(receipt: TransactionReceipt, as_json: bool) -> None:
     if as_json:
         print_json(receipt_json(receipt))
     else:

@@ -21,9 +21,8 @@ from twinledger.client import Identity, NodeStatus
 from twinledger.client.connection.attempts import Attempts, Deadline
 from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
 from twinledger.client.connection.read_tokens import ReadTokens
-from twinledger.client.records.consortium import read_consortium
+from twinledger.client.reading.single_node import ask_consortium, read_status
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.v1 import operator_service_pb2
 
 
 @click.command(
@@ -106,9 +105,8 @@ async def ask_status(
 
     async def attempt(asked: Node, seconds: float) -> NodeStatus:
         if not tokens.chain_id:
-            tokens.learn_chain((await read_consortium(asked, seconds)).chain_id)
-        request = operator_service_pb2.GetStatusRequest()
-        return NodeStatus.from_message(await asked.operator.GetStatus(request, timeout=seconds))
+            tokens.learn_chain((await ask_consortium(asked, seconds)).chain_id)
+        return await read_status(asked, seconds)
 
     try:
         return await Attempts(nodes, Deadline(seconds)).run(attempt)

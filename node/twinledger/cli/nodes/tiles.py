@@ -65,7 +65,7 @@ def tiles_token(
 
 async def _log(node_id: str, ledger: Ledger) -> tuple[str, bytes]:
     """The log's name, which is another in every epoch, and the node's key of its own line."""
-    members = (await ledger.consortium()).members
+    members = (await ledger.consortium()).consortium.members
     found = [node.log_key for member in members for node in member.nodes if node.node_id == node_id]
     if not found:
         raise LedgerError(Code.NO_SUCH_NODE, f"{node_id} is not on the ledger")

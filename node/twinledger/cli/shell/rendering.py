@@ -11,8 +11,8 @@ from twinledger.client import (
     Operation,
     Origin,
     PropertyValue,
-    Receipt,
     Trace,
+    TransactionReceipt,
     TransactionStatus,
     Twin,
     TwinUpdate,
@@ -27,7 +27,7 @@ def cursor_json(cursor: Cursor) -> str:
     return str(cursor)
 
 
-def receipt_json(receipt: Receipt) -> dict[str, Any]:
+def receipt_json(receipt: TransactionReceipt) -> dict[str, Any]:
     """A receipt."""
     return {
         "transaction_id": receipt.transaction_id.hex(),
@@ -61,7 +61,7 @@ def origin_json(origin: Origin) -> dict[str, Any]:
         "authors": list(origin.authors),
         "observed_at_us": origin.observed_at_us,
         "block_time_us": origin.block_time_us,
-        "cursor": cursor_json(origin.cursor),
+        "cursor": cursor_json(Cursor(origin.height, origin.index)),
     }
 
 

@@ -11,7 +11,7 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.proving import keep, tell
 from twinledger.cli.transactions.submitting import operations_of
-from twinledger.client import Ledger, LedgerError, Operation, Proof, Receipt, proofs
+from twinledger.client import Ledger, LedgerError, Operation, Proof, TransactionReceipt, proofs
 
 
 def submit_with_receipt(
@@ -26,7 +26,7 @@ def submit_with_receipt(
     operations = _only(lines)
     _try_out(out)
 
-    async def work(ledger: Ledger) -> tuple[Receipt, Proof]:
+    async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
         transaction = ledger.sign(*operations)
         receipt = await ledger.send(transaction)
         with _effect_told(receipt):
@@ -57,7 +57,7 @@ def _try_out(out: Path) -> None:
 
 
 @contextmanager
-def _effect_told(receipt: Receipt) -> Iterator[None]:
+def _effect_told(receipt: TransactionReceipt) -> Iterator[None]:
     """Whoever is told of a failure must not sign the transaction anew: it would count twice."""
     try:
         yield
@@ -66,7 +66,7 @@ def _effect_told(receipt: Receipt) -> Iterator[None]:
         raise LedgerError(error.code, detail, error.retry_after_us) from error
 
 
-def _effect(receipt: Receipt) -> str:
+def _effect(receipt: TransactionReceipt) -> str:
     known = receipt.transaction_id.hex()
     told = f"transaction {known} took effect in block {receipt.height} all the same"
     return f"{told}, only its proof is missing: twinledger tx prove {known} --out FILE"
@@ -79,7 +79,7 @@ def _only(lines: Iterable[str]) -> list[Operation]:
     return found[0]
 
 
-def _json(receipt: Receipt, proof: Proof, out: Path) -> dict[str, Any]:
+def _json(receipt: TransactionReceipt, proof: Proof, out: Path) -> dict[str, Any]:
     return {
         "transaction_id": receipt.transaction_id.hex(),
         "stage": "CERTIFIED",

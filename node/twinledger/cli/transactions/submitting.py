@@ -11,7 +11,14 @@ from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColum
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import print_json_line
 from twinledger.cli.shell.rendering import status_json
-from twinledger.client import Ledger, LedgerError, Operation, Outcome, OutcomeUnknown, Wait
+from twinledger.client import (
+    Ledger,
+    LedgerError,
+    Operation,
+    OutcomeUnknown,
+    TransactionResult,
+    Wait,
+)
 from twinledger.client.json_values import parse_json
 from twinledger.client.operation_json import operation_from_json
 
@@ -51,7 +58,7 @@ class Report:
         self._numbers.append(line)
         self._progress.update(self._task, total=len(self._numbers))
 
-    def take(self, outcome: Outcome) -> None:
+    def take(self, outcome: TransactionResult) -> None:
         """Prints what became of one transaction."""
         line = self._numbers[outcome.position]
         self._progress.advance(self._task)
@@ -68,7 +75,7 @@ class Report:
             click.echo(said, err=True)
 
 
-def _outcome_json(line: int, outcome: Outcome) -> dict[str, Any]:
+def _outcome_json(line: int, outcome: TransactionResult) -> dict[str, Any]:
     known: dict[str, Any] = {"stage": None, "receipt": None}
     if outcome.status is not None:
         known = status_json(outcome.status)

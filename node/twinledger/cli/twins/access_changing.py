@@ -12,7 +12,7 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
 from twinledger.cli.shell.signing import also_sign_option, authors_of
 from twinledger.cli.twins.writing import report
-from twinledger.client import Effect, Ledger, Permission, Receipt
+from twinledger.client import Effect, Ledger, Permission, TransactionReceipt
 from twinledger.client.access_json import effect_named, permission_named
 
 _PERMISSION = click.Choice([str(each.name).lower() for each in Permission])
@@ -89,7 +89,7 @@ def _put(
     permissions = [permission_named(each) for each in named]
     authors = authors_of(connection, also)
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         put = ledger.access.grant if effect is Effect.GRANT else ledger.access.revoke
         return await put(
             twin_id,
@@ -132,7 +132,7 @@ def drop(
     """Takes a rule out of the policy: a grant, or with --effect revoke what revokes."""
     authors = authors_of(connection, also)
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.access.drop(
             twin_id,
             subject,
@@ -186,7 +186,7 @@ def sign_off(
     permissions = [permission_named(each) for each in named]
     authors = authors_of(connection, also)
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.access.sign_off(
             twin_id,
             required,
@@ -219,7 +219,7 @@ def lift(
     """Lifts the sign-off at a path, with the signatures that it demands."""
     authors = authors_of(connection, also)
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.access.lift(
             twin_id, path=path, expected_version=expected_version, authors=authors
         )
@@ -251,7 +251,7 @@ def transfer(
     """
     authors = authors_of(connection, also)
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.access.transfer(
             twin_id, new_owner, expected_version=expected_version, authors=authors
         )

@@ -8,14 +8,15 @@ import click
 from twinledger.cli.shell.output import print_table, time_text
 from twinledger.client import (
     AccessDecision,
-    AccessRule,
     Effect,
     Explanation,
     Ground,
     Permission,
+    Rule,
     SignOff,
     TwinPolicy,
 )
+from twinledger.client import operations as build
 from twinledger.client.access_json import rule_to_json, sign_off_to_json
 
 _GROUNDS: Final = {
@@ -29,8 +30,8 @@ def policy_json(policy: TwinPolicy) -> dict[str, Any]:
     """A policy; rules and sign-offs as `tx submit` takes them."""
     return {
         "owner": policy.owner,
-        "rules": [rule_to_json(rule.to_message()) for rule in policy.rules],
-        "sign_offs": [sign_off_to_json(each.to_message()) for each in policy.sign_offs],
+        "rules": [_rule_json(rule) for rule in policy.rules],
+        "sign_offs": [_sign_off_json(each) for each in policy.sign_offs],
         "partial": policy.partial,
         "height": policy.height,
     }
@@ -43,15 +44,30 @@ def explanation_json(found: Explanation) -> dict[str, Any]:
             {
                 "permission": permission_text(each.permission),
                 "allowed": each.allowed,
-                "ground": each.ground.value,
-                "rule": rule_to_json(each.rule.to_message()) if each.rule else None,
-                "sign_offs": [sign_off_to_json(one.to_message()) for one in each.sign_offs],
+                "ground": each.ground.name.lower(),
+                "rule": _rule_json(each.rule) if each.rule else None,
+                "sign_offs": [_sign_off_json(one) for one in each.sign_offs],
                 "because": reason(each),
             }
             for each in found.decisions
         ],
         "height": found.height,
     }
+
+
+def _rule_json(rule: Rule) -> dict[str, Any]:
+    scope: dict[str, Any] = {"path": rule.path, "expires_at": rule.expires_at_us}
+    return rule_to_json(
+        build.rule(rule.subject.text, rule.permissions, effect=rule.effect, **scope)
+    )
+
+
+def _sign_off_json(sign_off: SignOff) -> dict[str, Any]:
+    scope: dict[str, Any] = {"path": sign_off.path, "expires_at": sign_off.expires_at_us}
+    parties = [party.text for party in sign_off.parties]
+    return sign_off_to_json(
+        build.sign_off(sign_off.required, parties, sign_off.permissions, **scope)
+    )
 
 
 def print_policy(twin_id: str, policy: TwinPolicy) -> None:
@@ -88,16 +104,18 @@ def reason(decision: AccessDecision) -> str:
     return said
 
 
-def rule_text(rule: AccessRule) -> str:
+def rule_text(rule: Rule) -> str:
     """A rule in words."""
     may = "may" if rule.effect is Effect.GRANT else "may not"
     permissions = permission_text(rule.permissions)
-    return f"{rule.subject} {may} {permissions} {_where(rule.path)}{_until(rule.expires_at_us)}"
+    return (
+        f"{rule.subject.text} {may} {permissions} {_where(rule.path)}{_until(rule.expires_at_us)}"
+    )
 
 
 def sign_off_text(sign_off: SignOff) -> str:
     """A sign-off in words."""
-    signers = _listed(sign_off.parties, "and")
+    signers = _listed([party.text for party in sign_off.parties], "and")
     acts = permission_text(sign_off.permissions)
     where = _where(sign_off.path) + _until(sign_off.expires_at_us)
     return f"{sign_off.required} of {signers} must sign to {acts} {where}"

@@ -134,7 +134,7 @@ def _row(update: TwinUpdate) -> tuple[Any, ...]:
     origin = update.origin
     return (
         update.version,
-        origin.cursor,
+        Cursor(origin.height, origin.index),
         time_text(origin.block_time_us),
         time_text(origin.observed_at_us),
         ",".join(origin.authors),

@@ -10,7 +10,7 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.rendering import receipt_json
-from twinledger.client import Ledger, Receipt
+from twinledger.client import Ledger, TransactionReceipt
 
 _OBSERVED = click.option(
     "--observed-at",
@@ -21,7 +21,7 @@ _OBSERVED = click.option(
 
 
 def report(
-    connection: Connection, as_json: bool, work: Callable[[Ledger], Awaitable[Receipt]]
+    connection: Connection, as_json: bool, work: Callable[[Ledger], Awaitable[TransactionReceipt]]
 ) -> None:
     """Does the work and tells of its transaction what it did, and in which block."""
     receipt = connection.run(work)
@@ -59,7 +59,7 @@ def create(
     """Creates a twin, owned by the member that signs."""
     reported, wanted = assignments(values), assignments(desired)
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.twins.create(
             twin_id, model=model, set=reported, desired=wanted, observed_at=observed_at
         )
@@ -106,7 +106,7 @@ def set_properties(
     """
     reported, wanted, added = assignments(values), assignments(desired), amounts(increment)
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.twins.update(
             twin_id,
             set=reported,
@@ -137,7 +137,7 @@ def relate(
 ) -> None:
     """Adds the relationship NAME from one twin to another."""
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.twins.relate(source, name, target, expected_version=expected_version)
 
     report(connection, as_json, work)
@@ -162,7 +162,7 @@ def unrelate(
 ) -> None:
     """Removes a relationship."""
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.twins.unrelate(source, name, target, expected_version=expected_version)
 
     report(connection, as_json, work)
@@ -185,7 +185,7 @@ def retire(
 ) -> None:
     """Ends a twin's life: it can be read for ever and never changed again."""
 
-    async def work(ledger: Ledger) -> Receipt:
+    async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.twins.retire(
             twin_id, successor=successor, expected_version=expected_version
         )

@@ -21,16 +21,16 @@ from twinledger.client.operations import Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head, NodeStatus
-from twinledger.client.records.consortium import Consortium, IdentityRecord
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
-from twinledger.client.records.governance import Governed
-from twinledger.client.records.receipts import Cursor, Receipt, TransactionStatus, Wait
+from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.client.sending.many import ManyItem
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.client.sending.window import Outcome
+from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Direction, Twins
 from twinledger.client.wire import Value
+from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
@@ -55,7 +55,7 @@ class SyncTwins:
         desired: Mapping[str, Value] | None = None,
         observed_at: datetime | int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Creates a twin with its first properties, by path: reported in `set`, and `desired`.
 
         See `Twins.create`.
@@ -82,7 +82,7 @@ class SyncTwins:
         expected_version: int | None = None,
         observed_at: datetime | int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Changes properties, by path, in the order: `delete`, `set`, `increment`, `desired`.
 
         See `Twins.update`.
@@ -108,7 +108,7 @@ class SyncTwins:
         *,
         expected_version: int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Adds the relationship `name` from one twin to another.
 
         See `Twins.relate`.
@@ -131,7 +131,7 @@ class SyncTwins:
         *,
         expected_version: int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Removes a relationship.
 
         See `Twins.unrelate`.
@@ -153,7 +153,7 @@ class SyncTwins:
         successor: str = "",
         expected_version: int | None = None,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Ends a twin's life; `successor` names the twin that takes its place.
 
         See `Twins.retire`.
@@ -243,7 +243,7 @@ class SyncIdentities:
         valid_until: datetime | int = 0,
         key_proof: bytes = b"",
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Admits an identity (member/name) with its Ed25519 public key, 32 bytes.
 
         See `Identities.admit`.
@@ -260,7 +260,7 @@ class SyncIdentities:
             )
         )
 
-    def revoke(self, identity: str, *, timeout_seconds: float | None = None) -> Receipt:
+    def revoke(self, identity: str, *, timeout_seconds: float | None = None) -> TransactionReceipt:
         """Revokes an identity for ever; its name is never used again.
 
         See `Identities.revoke`.
@@ -275,7 +275,7 @@ class SyncIdentities:
         author: Identity | None = None,
         key_proof: bytes = b"",
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Gives an identity another Ed25519 key, 32 bytes; the old one signs nothing more.
 
         See `Identities.rotate`.
@@ -316,7 +316,7 @@ class SyncAccess:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Gives a subject permissions at and below a path, in place of those it was given there.
 
         See `Access.grant`.
@@ -345,7 +345,7 @@ class SyncAccess:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Takes permissions from a subject at and below a path, whatever is granted there or above.
 
         See `Access.revoke`.
@@ -373,7 +373,7 @@ class SyncAccess:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Takes the rule with this path, subject and effect out of the policy.
 
         See `Access.drop`.
@@ -402,7 +402,7 @@ class SyncAccess:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Demands that so many of the parties sign what is done at and below a path.
 
         See `Access.sign_off`.
@@ -429,7 +429,7 @@ class SyncAccess:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Lifts the sign-off at a path, with the signatures that it demands itself.
 
         See `Access.lift`.
@@ -452,7 +452,7 @@ class SyncAccess:
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Hands a twin over; `authors`: one who may, and an admin or operator of the new owner.
 
         See `Access.transfer`.
@@ -630,7 +630,7 @@ class SyncLedger:
         authors: Sequence[Identity] = (),
         certified: bool = False,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Signs operations that succeed or fail together, and waits until a block holds them.
 
         See `Ledger.submit`.
@@ -647,7 +647,7 @@ class SyncLedger:
         *,
         certified: bool = False,
         timeout_seconds: float | None = None,
-    ) -> Receipt:
+    ) -> TransactionReceipt:
         """Sends signed bytes, again if need be, and waits as `submit` does.
 
         See `Ledger.send`.
@@ -687,7 +687,7 @@ class SyncLedger:
         window: int = WINDOW,
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: float | None = None,
-    ) -> Iterator[Outcome]:
+    ) -> Iterator[TransactionResult]:
         """As `Ledger.submit_many`; `items` is read in the caller's thread and may block."""
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
         return self._thread.pump(pipeline, window, map(self._async.signed, items))
@@ -747,19 +747,18 @@ class SyncLedger:
         """
         return self._thread.iterate(self._async.watch(*twin_ids, prefix=prefix, after=after))
 
-    def consortium(self, *, timeout_seconds: float | None = None) -> Consortium:
-        """The members and their nodes.
+    def consortium(
+        self, *, allow_uncertified: bool = False, timeout_seconds: float | None = None
+    ) -> ConsortiumState:
+        """Returns the members with their admins and nodes, and the limits and rules they agreed on.
 
         See `Ledger.consortium`.
         """
-        return self._thread.run(self._async.consortium(timeout_seconds=timeout_seconds))
-
-    def governed(self, *, timeout_seconds: float | None = None) -> Governed:
-        """What the members agreed on, from which changes are planned.
-
-        See `Ledger.governed`.
-        """
-        return self._thread.run(self._async.governed(timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.consortium(
+                allow_uncertified=allow_uncertified, timeout_seconds=timeout_seconds
+            )
+        )
 
     def endorse(
         self,

@@ -10,7 +10,7 @@ from typing import Final, Self, TypeVar
 
 from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.client.sending.window import Outcome
+from twinledger.client.sending.window import TransactionResult
 
 Result = TypeVar("Result")
 Item = TypeVar("Item")
@@ -72,7 +72,7 @@ class LoopThread:
 
     def pump(
         self, pipeline: Pipeline, window: int, source: Iterable[SignedTransaction]
-    ) -> Iterator[Outcome]:
+    ) -> Iterator[TransactionResult]:
         """Feeds a pipeline from a source that is read in the caller's thread, and yields outcomes.
 
         An exception of the source is raised after the outcomes of all its earlier items.
@@ -118,7 +118,7 @@ def _chunk(source: Iterator[Item], room: int) -> list[Item]:
 
 async def _exchange(
     pipeline: Pipeline, chunk: list[SignedTransaction]
-) -> tuple[list[Outcome], int]:
+) -> tuple[list[TransactionResult], int]:
     """Adds a chunk; returns the finished outcomes and the free room, which is at least one."""
     pipeline.add(chunk)
     outcomes = pipeline.take_known()
@@ -127,6 +127,6 @@ async def _exchange(
     return outcomes, pipeline.room
 
 
-async def _rest(pipeline: Pipeline) -> list[Outcome]:
+async def _rest(pipeline: Pipeline) -> list[TransactionResult]:
     pipeline.end()
     return await pipeline.take()

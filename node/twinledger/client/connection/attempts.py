@@ -26,7 +26,8 @@ from twinledger.client.connection.failures import (
     from_answer,
 )
 from twinledger.client.connection.nodes import Node, Nodes
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 
 Answer = TypeVar("Answer")
 

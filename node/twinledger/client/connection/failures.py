@@ -22,11 +22,12 @@ from google.protobuf.message import DecodeError
 from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.v1 import ledger_service_pb2
 
 if TYPE_CHECKING:
-    from twinledger.client.records.receipts import Receipt
+    from twinledger.client.records.receipts import TransactionReceipt
     from twinledger.client.sending.transactions import SignedTransaction
 
 Answer = TypeVar("Answer")
@@ -136,7 +137,7 @@ class Rejected(NoEffect):
         receipt: Where it stands and which operation failed.
     """
 
-    def __init__(self, code: Code, detail: str, receipt: "Receipt") -> None:
+    def __init__(self, code: Code, detail: str, receipt: "TransactionReceipt") -> None:
         super().__init__(code, detail)
         self.receipt = receipt
 

@@ -11,13 +11,14 @@ from twinledger.client.connection.nodes import Node, Nodes
 from twinledger.client.connection.polling import confirmed_height
 from twinledger.client.connection.seen import Seen
 from twinledger.client.operations import Operation
-from twinledger.client.records.receipts import Receipt, Stage, TransactionStatus, Wait
+from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.sending.ledger_time import LedgerTime
 from twinledger.client.sending.transactions import SignedTransaction, sign_transaction
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.transaction import Signer
 from twinledger.v1 import ledger_service_pb2
 
@@ -201,7 +202,7 @@ class Session:
                 raise
             raise ended from failure
 
-    def note(self, receipt: Receipt | None, node: Node) -> None:
+    def note(self, receipt: TransactionReceipt | None, node: Node) -> None:
         """Remembers that `node` has executed the block of a receipt, and that we know of it."""
         if receipt is not None:
             self.seen.take(receipt.height, node.endpoint)
@@ -235,7 +236,7 @@ def status_of(
     return status
 
 
-def receipt_of(status: TransactionStatus) -> Receipt:
+def receipt_of(status: TransactionStatus) -> TransactionReceipt:
     """The receipt of a transaction that had its effect.
 
     Raises:
@@ -249,7 +250,7 @@ def receipt_of(status: TransactionStatus) -> Receipt:
     raise _rejected(status.receipt)
 
 
-def _rejected(receipt: Receipt) -> Rejected:
+def _rejected(receipt: TransactionReceipt) -> Rejected:
     where = f"block {receipt.height}, transaction {receipt.index}"
     if receipt.failed_operation is not None:
         where += f", operation {receipt.failed_operation}"

@@ -17,7 +17,8 @@ from twinledger.client.connection.failures import end_if_cancelled
 from twinledger.client.connection.nodes import Node, needed
 from twinledger.client.connection.polling import Agreed, ask_all, confirmed_height
 from twinledger.client.connection.session import Session
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
 
 Answer = TypeVar("Answer")

@@ -10,14 +10,16 @@ from twinledger.client import wire
 from twinledger.client.connection.nodes import Node
 from twinledger.client.connection.session import Session, Settle
 from twinledger.client.reading import following
+from twinledger.client.reading.single_node import read_block, read_consortium, read_proposals
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
-from twinledger.client.records.consortium import Consortium, IdentityRecord, read_consortium
-from twinledger.client.records.governance import Governed, read_governed, read_proposals
+from twinledger.client.records.consortium import ConsortiumState, identity_from_message
 from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
+from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.proposals import Proposal
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
 
@@ -151,13 +153,12 @@ class PlainReads:
 
         return await self._session.read(attempt, timeout_seconds)
 
-    async def consortium(self, timeout_seconds: float | None) -> Consortium:
-        """The members and their nodes."""
+    async def consortium(
+        self, timeout_seconds: float | None, *, allow_uncertified: bool
+    ) -> ConsortiumState:
+        """Returns the consortium as a node reports it, which is never certified."""
+        del allow_uncertified
         return await self._session.read(read_consortium, timeout_seconds)
-
-    async def governed(self, timeout_seconds: float | None) -> Governed:
-        """What the members agreed on."""
-        return await self._session.read(read_governed, timeout_seconds)
 
     async def proposals(self, timeout_seconds: float | None) -> list[Proposal]:
         """The newest proposals."""
@@ -171,7 +172,7 @@ class PlainReads:
 
         async def attempt(node: Node, seconds: float) -> tuple[list[IdentityRecord], str]:
             page = await node.consortium.ListIdentities(request, timeout=seconds)
-            found = [IdentityRecord.from_message(each) for each in page.identities]
+            found = [identity_from_message(each) for each in page.identities]
             return found, page.next_after_identity
 
         while True:
@@ -180,12 +181,6 @@ class PlainReads:
                 yield record
             if not request.after_identity:
                 return
-
-
-async def read_block(node: Node, seconds: float, height: int) -> Block:
-    """Asks one node for a block."""
-    request = wire.request(ledger_service_pb2.GetBlockRequest, height=height)
-    return Block.from_message((await node.ledger.GetBlock(request, timeout=seconds)).block)
 
 
 async def get_transaction(

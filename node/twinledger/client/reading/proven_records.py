@@ -9,16 +9,15 @@ from dataclasses import dataclass
 from typing import Any
 
 from twinledger.client.records.chain import Block
-from twinledger.client.records.consortium import Consortium, Member, NodeRecord
-from twinledger.client.records.receipts import Cursor, Receipt, ReceiptEvent
-from twinledger.client.records.twins import Origin, Property, Relationship, Twin
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PropertyValue
-from twinledger.consortium import members
-from twinledger.ledger import receipt as ledger_receipt
 from twinledger.ledger.canonical import decode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.names import Section, TwinId
+from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
+from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import operation_messages
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import fits_index
@@ -33,6 +32,7 @@ from twinledger.proofs.claims import (
 )
 from twinledger.twins import records
 from twinledger.twins.operations import registry
+from twinledger.twins.records import Origin, Property, Relationship
 from twinledger.twins.tree import RELATIONSHIPS
 from twinledger.v1 import twin_service_pb2
 
@@ -101,58 +101,23 @@ def _leaf(leaf: DisclosedLeaf) -> dict[str, Any]:
 def _property(key: str, record: dict[str, Any]) -> Property:
     section, _, path = key.partition("/")
     value: PropertyValue = record["value"]
-    return Property(path, Section(section), value, _origin(record["origin"]))
+    return Property(PropertyPath(path), Section(section), value, Origin.read(record["origin"]))
 
 
 def _relationship(key: str, record: dict[str, Any]) -> Relationship:
     name, _, target_id = key.removeprefix(_RELATIONSHIP).partition("/")
-    return Relationship(name, target_id, _origin(record["origin"]))
-
-
-def _origin(value: Any) -> Origin:
-    found = records.Origin.read(value)
-    return Origin(
-        found.transaction_id,
-        tuple(found.authors),
-        found.observed_at_us,
-        found.block_time_us,
-        Cursor(found.height, found.index),
-    )
+    return Relationship(RelationshipName(name), TwinId(target_id), Origin.read(record["origin"]))
 
 
 def block_of(claim: BlockClaim) -> Block:
     """The block of a claim. No header tells an entry's kind, so it has none."""
     raw = claim.block.header
-    receipts = tuple(ledger_receipt.Receipt.decode(each) for each in claim.receipts)
+    receipts = tuple(Receipt.decode(each) for each in claim.receipts)
     header = BlockHeader.decode(raw)
     return Block(header, header_hash(raw), raw, None, claim.transactions, receipts)
 
 
-def consortium_of(chain_id: bytes, found: members.Consortium, height: int) -> Consortium:
-    """The consortium as reads return it."""
-    shown = tuple(
-        Member(
-            member.name,
-            tuple(
-                NodeRecord(
-                    node.node_id,
-                    node.peer_address,
-                    node.client_address,
-                    node.voter,
-                    node.witness_key,
-                    node.log_key,
-                    tuple((each.der, each.valid_until_us) for each in node.certificates),
-                    node.disqualified,
-                )
-                for node in member.nodes
-            ),
-        )
-        for member in found.members
-    )
-    return Consortium(chain_id, found.name, shown, height)
-
-
-def check_receipt(claim: TransactionClaim, answered: Receipt) -> None:
+def check_receipt(claim: TransactionClaim, answered: TransactionReceipt) -> None:
     """Checks a receipt that a node answered against the claim that proves it.
 
     Index, code and failed operation are the node's word; a committed transaction has none of the
@@ -163,12 +128,12 @@ def check_receipt(claim: TransactionClaim, answered: Receipt) -> None:
     """
     _check_place(claim, answered.index)
     header, found = BlockHeader.decode(claim.block.header), _receipt(claim)
-    proven = Receipt(
+    proven = TransactionReceipt(
         found.transaction_id,
         header.height,
         answered.index,
-        str(found.outcome),
-        tuple(ReceiptEvent(str(e.kind), e.subject, e.version) for e in found.events),
+        found.outcome,
+        found.events,
         header.time_us,
         None if found.committed else answered.code,
         None if found.committed else answered.failed_operation,
@@ -183,7 +148,7 @@ class ProvenTransaction:
 
     header: BlockHeader
     shown: OutcomeProof
-    receipt: ledger_receipt.Receipt
+    receipt: Receipt
 
     def updates(self, index: int) -> Iterator[twin_service_pb2.TwinUpdate]:
         """The updates that it made, as a node tells them.
@@ -252,8 +217,8 @@ def proven_update(
     raise LedgerError(Code.ANSWER_UNPROVEN, said)
 
 
-def _receipt(shown: TransactionClaim | OutcomeProof) -> ledger_receipt.Receipt:
-    return ledger_receipt.Receipt.decode(shown.receipt)
+def _receipt(shown: TransactionClaim | OutcomeProof) -> Receipt:
+    return Receipt.decode(shown.receipt)
 
 
 def _check_place(shown: TransactionClaim | OutcomeProof, index: int) -> None:

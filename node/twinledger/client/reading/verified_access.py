@@ -7,20 +7,13 @@ to an identity that is proven not to read everything, the node's own answer is w
 from typing import TYPE_CHECKING
 
 from twinledger.client.connection.session import Session
-from twinledger.client.records.access import (
-    AccessDecision,
-    AccessRule,
-    Explanation,
-    Ground,
-    SignOff,
-    TwinPolicy,
-)
+from twinledger.client.records.access import AccessDecision, Explanation, TwinPolicy
 from twinledger.consortium import identities, members
 from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.twins.access import READ_ALL, Access
-from twinledger.twins.access_rules import Permission, Rule, read_path
-from twinledger.twins.access_rules import SignOff as LedgerSignOff
+from twinledger.twins.access_rules import Permission, read_path
 from twinledger.twins.policy import NO_POLICY, Policy, policy_key
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import twin_key
@@ -41,9 +34,7 @@ async def policy(
     if found is None:
         return None
     access, height, _ = found
-    rules = tuple(_rule(each) for each in access.policy.rules)
-    sign_offs = tuple(_sign_off(each) for each in access.policy.sign_offs)
-    return TwinPolicy(access.owner, rules, sign_offs, False, height)
+    return TwinPolicy(access.owner, access.policy.rules, access.policy.sign_offs, False, height)
 
 
 async def explanation(
@@ -117,18 +108,7 @@ def _decision(
     return AccessDecision(
         permission,
         decision.allowed and not who.revoked,
-        Ground[decision.ground.name],
-        None if decision.rule is None else _rule(decision.rule),
-        tuple(_sign_off(each) for each in access.sign_offs(permission, path)),
+        decision.ground,
+        decision.rule,
+        tuple(access.sign_offs(permission, path)),
     )
-
-
-def _rule(rule: Rule) -> AccessRule:
-    return AccessRule(
-        rule.path, rule.subject.text, rule.effect, rule.permissions, rule.expires_at_us
-    )
-
-
-def _sign_off(found: LedgerSignOff) -> SignOff:
-    parties = tuple(party.text for party in found.parties)
-    return SignOff(found.path, found.permissions, found.required, parties, found.expires_at_us)

@@ -22,35 +22,26 @@ from twinledger.client.proofs import Question
 from twinledger.client.reading import proven_trace, verified_access, verified_streams
 from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.light import Answered, Light
-from twinledger.client.reading.plain_reads import PlainReads, get_transaction, read_block
-from twinledger.client.reading.proven_records import (
-    block_of,
-    check_receipt,
-    consortium_of,
-    twin_of,
-    twins_of,
+from twinledger.client.reading.plain_reads import PlainReads, get_transaction
+from twinledger.client.reading.proven_records import block_of, check_receipt, twin_of, twins_of
+from twinledger.client.reading.single_node import (
+    PROPOSALS_MAX,
+    read_block,
+    read_consortium,
+    read_proposals,
 )
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
-from twinledger.client.records.consortium import Consortium, IdentityRecord
-from twinledger.client.records.governance import (
-    PROPOSALS_MAX,
-    Governed,
-    read_governed,
-    read_proposals,
-)
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.consortium import identities, members
-from twinledger.consortium.proposals import (
-    COUNT_KEY,
-    Proposal,
-    proposal_count,
-    proposal_key,
-)
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.proposals import COUNT_KEY, Proposal, proposal_count, proposal_key
 from twinledger.consortium.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY, Protocol
 from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
 from twinledger.twins import records
@@ -295,12 +286,6 @@ class VerifiedReads:
         )
         return found or await self._plain.explanation(twin_id, path, identity, timeout_seconds)
 
-    async def consortium(self, timeout_seconds: float | None) -> Consortium:
-        """The members and their nodes."""
-        found, height = await self.state([members.CONSORTIUM_KEY], timeout_seconds)
-        record = members.Consortium.decode(found[members.CONSORTIUM_KEY] or b"")
-        return consortium_of(self._session.chain_id, record, height)
-
     async def _uncertified(
         self,
         read: Callable[[Node, float], Awaitable[tuple[int, Found]]],
@@ -351,24 +336,26 @@ class VerifiedReads:
                 raise
             return None
 
-    async def governed(self, timeout_seconds: float | None) -> Governed:
-        """What the members agreed on; while certification waits, as their nodes have it."""
+    async def consortium(
+        self, timeout_seconds: float | None, *, allow_uncertified: bool
+    ) -> ConsortiumState:
+        """Returns the certified consortium or, if allowed, a newer one that nodes agree on."""
 
-        async def read(node: Node, seconds: float) -> tuple[int, Governed]:
-            found = await read_governed(node, seconds)
+        async def read(node: Node, seconds: float) -> tuple[int, ConsortiumState]:
+            found = await read_consortium(node, seconds)
             return found.height, found
 
-        if as_said := await self._uncertified(read, timeout_seconds):
-            return replace(as_said.answer, height=as_said.height, nodes=as_said.nodes)
+        if allow_uncertified and (as_said := await self._uncertified(read, timeout_seconds)):
+            return replace(as_said.answer, height=as_said.height, reported_by=as_said.nodes)
         keys = [members.CONSORTIUM_KEY, PROTOCOL_KEY]
         found, height = await self.state(keys, timeout_seconds)
         raw = found[PROTOCOL_KEY]
         protocol = GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
         record = members.Consortium.decode(found[members.CONSORTIUM_KEY] or b"")
-        return Governed(record, protocol, height)
+        return ConsortiumState(record, protocol, height)
 
     async def proposals(self, timeout_seconds: float | None) -> list[Proposal]:
-        """The newest proposals, each and that there are no newer ones; else as `governed` does."""
+        """The newest proposals, each and that there are no newer ones; else as nodes agree."""
         if as_said := await self._uncertified(read_proposals, timeout_seconds):
             return as_said.answer
         found, height = await self.state([COUNT_KEY], timeout_seconds)
@@ -424,8 +411,8 @@ class VerifiedReads:
                 continue
             if raw is None:
                 raise LedgerError(Code.ANSWER_UNPROVEN, f"it lists {name}, which is not there")
-            record = identities.IdentityRecord.decode(IdentityName(name), raw)
-            found.append(IdentityRecord.of(record.within(consortium)))
+            record = IdentityRecord.decode(IdentityName(name), raw)
+            found.append(record.within(consortium))
         return found
 
 

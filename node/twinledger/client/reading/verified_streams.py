@@ -19,7 +19,8 @@ from twinledger.client.reading.proven_records import (
 from twinledger.client.records.chain import Block
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.v1 import block_pb2, twin_service_pb2

@@ -1,107 +1,15 @@
-"""A twin's policy, and why something may be done to it, as a node tells it."""
+"""A twin's policy and the explanation of an access decision, as reads return them."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass
-from enum import Enum
+from typing import Final
 
-from twinledger.client import operations
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.ledger.limits import RANGES, Limits
+from twinledger.twins.access import Ground
+from twinledger.twins.access_rules import Permission, Rule, SignOff, read_rule, read_sign_off
 from twinledger.v1 import access_pb2, twin_service_pb2
 
-
-class Ground(Enum):
-    """What a decision rests on."""
-
-    OWNER_ADMIN = "owner_admin"
-    """The owner's admins always administer and read."""
-    READS_ALL = "reads_all"
-    """Admins and auditors of every member read everything."""
-    RULE = "rule"
-    """A rule of the twin's policy."""
-    DEFAULT = "default"
-    """A default rule."""
-    CLOSED = "closed"
-    """No rule grants it."""
-
-
-@dataclass(frozen=True, slots=True)
-class AccessRule:
-    """Gives permissions to a subject at and below a path, or takes them away.
-
-    Attributes:
-        path: Where it holds; empty for the whole twin.
-        subject: For whom, as written.
-        effect: Whether it gives or takes.
-        permissions: Which.
-        expires_at_us: The block time from which on it counts no more, microseconds since 1970.
-    """
-
-    path: str
-    subject: str
-    effect: Effect
-    permissions: Permission
-    expires_at_us: int | None
-
-    @classmethod
-    def from_message(cls, message: access_pb2.AccessRule) -> "AccessRule":
-        """Reads it from the wire."""
-        return cls(
-            message.path,
-            message.subject,
-            Effect(message.effect),
-            _permissions(message.permissions),
-            message.expires_at_us if message.HasField("expires_at_us") else None,
-        )
-
-    def to_message(self) -> access_pb2.AccessRule:
-        """The rule as it was on the wire."""
-        return operations.rule(
-            self.subject,
-            self.permissions,
-            path=self.path,
-            effect=self.effect,
-            expires_at=self.expires_at_us,
-        )
-
-
-@dataclass(frozen=True, slots=True)
-class SignOff:
-    """Demands several signatures at and below a path.
-
-    Attributes:
-        path: What it guards; empty for the whole twin.
-        permissions: Which acts take it.
-        required: How many of the parties must sign.
-        parties: Who may, as written; each author counts for one party at most.
-        expires_at_us: The block time from which on it demands nothing, microseconds since 1970.
-    """
-
-    path: str
-    permissions: Permission
-    required: int
-    parties: tuple[str, ...]
-    expires_at_us: int | None
-
-    @classmethod
-    def from_message(cls, message: access_pb2.SignOff) -> "SignOff":
-        """Reads it from the wire."""
-        return cls(
-            message.path,
-            _permissions(message.permissions),
-            message.required,
-            tuple(message.parties),
-            message.expires_at_us if message.HasField("expires_at_us") else None,
-        )
-
-    def to_message(self) -> access_pb2.SignOff:
-        """The sign-off as it was on the wire."""
-        return operations.sign_off(
-            self.required,
-            self.parties,
-            self.permissions,
-            path=self.path,
-            expires_at=self.expires_at_us,
-        )
+_WIDEST_LIMITS: Final = Limits(**{name: highest for name, (_, highest) in RANGES.items()})
+"""A reader accepts every rule that any consortium's limits could have admitted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,7 +25,7 @@ class TwinPolicy:
     """
 
     owner: str
-    rules: tuple[AccessRule, ...]
+    rules: tuple[Rule, ...]
     sign_offs: tuple[SignOff, ...]
     partial: bool
     height: int
@@ -127,8 +35,8 @@ class TwinPolicy:
         """Reads it from the wire."""
         return cls(
             message.owner,
-            tuple(AccessRule.from_message(each) for each in message.rules),
-            tuple(SignOff.from_message(each) for each in message.sign_offs),
+            tuple(read_rule(each, _WIDEST_LIMITS) for each in message.rules),
+            tuple(read_sign_off(each, _WIDEST_LIMITS) for each in message.sign_offs),
             message.partial,
             message.height,
         )
@@ -149,19 +57,20 @@ class AccessDecision:
     permission: Permission
     allowed: bool
     ground: Ground
-    rule: AccessRule | None
+    rule: Rule | None
     sign_offs: tuple[SignOff, ...]
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.AccessDecision) -> "AccessDecision":
         """Reads it from the wire."""
-        name = twin_service_pb2.Ground.Name(message.ground).removeprefix("GROUND_")
+        permission = access_pb2.Permission.Name(message.permission).removeprefix("PERMISSION_")
+        ground = twin_service_pb2.Ground.Name(message.ground).removeprefix("GROUND_")
         return cls(
-            _permissions([message.permission]),
+            Permission[permission],
             message.allowed,
-            Ground[name],
-            AccessRule.from_message(message.rule) if message.HasField("rule") else None,
-            tuple(SignOff.from_message(each) for each in message.sign_offs),
+            Ground[ground],
+            read_rule(message.rule, _WIDEST_LIMITS) if message.HasField("rule") else None,
+            tuple(read_sign_off(each, _WIDEST_LIMITS) for each in message.sign_offs),
         )
 
 
@@ -182,10 +91,3 @@ class Explanation:
         """Reads it from the wire."""
         decisions = tuple(AccessDecision.from_message(each) for each in message.decisions)
         return cls(decisions, message.height)
-
-
-def _permissions(numbers: Iterable[access_pb2.Permission.ValueType]) -> Permission:
-    found = Permission(0)
-    for number in numbers:
-        found |= Permission[access_pb2.Permission.Name(number).removeprefix("PERMISSION_")]
-    return found

@@ -7,8 +7,8 @@ when the evidence is submitted.
 
 from dataclasses import dataclass
 
-from twinledger.client.connection.nodes import Node
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.checkpoint import origin_of
 from twinledger.ledger.heads.evidence import Evidence, check_evidence, decode_evidence
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -44,15 +44,14 @@ class ListedEvidence:
         """Whether a text means it: the witness's name, or the first digits of its key in hex."""
         return text == self.witness or (bool(text) and self.public_key.hex().startswith(text))
 
-
-async def read_evidence(node: Node, seconds: float, chain_id: bytes) -> list[ListedEvidence]:
-    """Asks one node for all the evidence it has.
-
-    Raises:
-        LedgerError: EVIDENCE_INVALID, when it accuses a key without proof.
-    """
-    response = await node.ledger.ListEvidence(pb.ListEvidenceRequest(), timeout=seconds)
-    return [_listed(each, chain_id) for each in response.evidence]
+    @classmethod
+    def from_message(cls, message: pb.Evidence, chain_id: bytes) -> "ListedEvidence":
+        """Converts and checks the protobuf message, or raises EVIDENCE_INVALID."""
+        evidence = check_for_chain(message.content, chain_id)
+        if (message.witness, message.public_key) != (evidence.witness, evidence.public_key):
+            raise LedgerError(Code.EVIDENCE_INVALID, "the node says that it is about somebody else")
+        height = message.disqualified_height if message.HasField("disqualified_height") else None
+        return cls(evidence, message.content, height)
 
 
 def check_for_chain(content: bytes, chain_id: bytes) -> Evidence:
@@ -71,11 +70,3 @@ def check_for_chain(content: bytes, chain_id: bytes) -> Evidence:
     if origin != chain and not origin.startswith(f"{chain}/epoch-"):
         raise LedgerError(Code.EVIDENCE_INVALID, "it is about another ledger")
     return check_evidence(content, evidence.public_key, origin)
-
-
-def _listed(message: pb.Evidence, chain_id: bytes) -> ListedEvidence:
-    evidence = check_for_chain(message.content, chain_id)
-    if (message.witness, message.public_key) != (evidence.witness, evidence.public_key):
-        raise LedgerError(Code.EVIDENCE_INVALID, "the node says that it is about somebody else")
-    height = message.disqualified_height if message.HasField("disqualified_height") else None
-    return ListedEvidence(evidence, message.content, height)

@@ -5,8 +5,9 @@ from enum import StrEnum
 from typing import Final
 
 from twinledger.client.wire import request
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import Outcome
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.receipt import Event, EventKind, Outcome
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 
@@ -47,16 +48,7 @@ class Cursor:
 
 
 @dataclass(frozen=True, slots=True)
-class ReceiptEvent:
-    """One effect: what happened to which twin or identity, and the twin's version after it."""
-
-    kind: str
-    subject: str
-    version: int
-
-
-@dataclass(frozen=True, slots=True)
-class Receipt:
+class TransactionReceipt:
     """Where a transaction stands and what it did.
 
     Attributes:
@@ -73,8 +65,8 @@ class Receipt:
     transaction_id: bytes
     height: int
     index: int
-    outcome: str
-    events: tuple[ReceiptEvent, ...]
+    outcome: Outcome
+    events: tuple[Event, ...]
     block_time_us: int
     code: str | None = None
     failed_operation: int | None = None
@@ -87,17 +79,22 @@ class Receipt:
     @property
     def committed(self) -> bool:
         """Whether it had its effect."""
-        return self.outcome == Outcome.COMMITTED
+        return self.outcome is Outcome.COMMITTED
 
     @classmethod
-    def from_message(cls, message: block_pb2.Receipt) -> "Receipt":
-        """Reads it from the wire."""
+    def from_message(cls, message: block_pb2.Receipt) -> "TransactionReceipt":
+        """Converts the protobuf message; an unknown outcome or event is ANSWER_UNPROVEN."""
+        try:
+            outcome = Outcome(message.outcome)
+            events = tuple(Event(EventKind(e.kind), e.subject, e.version) for e in message.events)
+        except ValueError as error:
+            raise LedgerError(Code.ANSWER_UNPROVEN, f"its receipt is unreadable: {error}") from None
         return cls(
             message.transaction_id,
             message.height,
             message.index,
-            message.outcome,
-            tuple(ReceiptEvent(e.kind, e.subject, e.version) for e in message.events),
+            outcome,
+            events,
             message.block_time_us,
             message.code or None,
             message.failed_operation if message.HasField("failed_operation") else None,
@@ -153,11 +150,15 @@ class TransactionStatus:
 
     transaction_id: bytes
     stage: Stage
-    receipt: Receipt | None
+    receipt: TransactionReceipt | None
 
     @classmethod
     def from_message(cls, message: ledger_service_pb2.TransactionStatus) -> "TransactionStatus":
         """Reads it from the wire."""
-        receipt = Receipt.from_message(message.receipt) if message.HasField("receipt") else None
+        receipt = (
+            TransactionReceipt.from_message(message.receipt)
+            if message.HasField("receipt")
+            else None
+        )
         stage = _STAGES.get(message.stage, Stage.UNKNOWN)
         return cls(message.transaction_id, stage, receipt)

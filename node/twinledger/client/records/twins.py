@@ -6,73 +6,36 @@ from dataclasses import dataclass
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.wire import PropertyValue, from_message
-from twinledger.ledger.names import Section
+from twinledger.ledger.names import IdentityName, PropertyPath, RelationshipName, Section, TwinId
+from twinledger.ledger.transaction import TransactionId
+from twinledger.twins.records import Origin, Property, Relationship
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
 
-@dataclass(frozen=True, slots=True)
-class Origin:
-    """Where something came from: two clocks, the device's and the ledger's.
-
-    Attributes:
-        transaction_id: The transaction that wrote it, 32 bytes.
-        authors: Who signed that transaction, member/name each, in order.
-        observed_at_us: The device's time, microseconds since 1970; None when not stated.
-        block_time_us: The block's time, microseconds since 1970.
-        cursor: Where the transaction stands in the chain.
-    """
-
-    transaction_id: bytes
-    authors: tuple[str, ...]
-    observed_at_us: int | None
-    block_time_us: int
-    cursor: Cursor
-
-    @classmethod
-    def from_message(cls, message: twin_service_pb2.Origin) -> "Origin":
-        """Reads it from the wire."""
-        return cls(
-            message.transaction_id,
-            tuple(message.authors),
-            message.observed_at_us if message.HasField("observed_at_us") else None,
-            message.block_time_us,
-            Cursor.from_message(message.cursor),
-        )
+def _origin(message: twin_service_pb2.Origin) -> Origin:
+    return Origin(
+        TransactionId(message.transaction_id),
+        tuple(map(IdentityName, message.authors)),
+        message.observed_at_us if message.HasField("observed_at_us") else None,
+        message.block_time_us,
+        message.cursor.height,
+        message.cursor.index,
+    )
 
 
-@dataclass(frozen=True, slots=True)
-class Property:
-    """One property of a twin."""
-
-    path: str
-    section: Section
-    value: PropertyValue
-    origin: Origin
-
-    @classmethod
-    def from_message(cls, message: twin_service_pb2.Property) -> "Property":
-        """Reads it from the wire."""
-        desired = message.section == operation_pb2.SECTION_DESIRED
-        return cls(
-            message.path,
-            Section.DESIRED if desired else Section.REPORTED,
-            from_message(message.value),
-            Origin.from_message(message.origin),
-        )
+def _property(message: twin_service_pb2.Property) -> Property:
+    desired = message.section == operation_pb2.SECTION_DESIRED
+    return Property(
+        PropertyPath(message.path),
+        Section.DESIRED if desired else Section.REPORTED,
+        from_message(message.value),
+        _origin(message.origin),
+    )
 
 
-@dataclass(frozen=True, slots=True)
-class Relationship:
-    """One outgoing relationship of a twin."""
-
-    name: str
-    target_id: str
-    origin: Origin
-
-    @classmethod
-    def from_message(cls, message: twin_service_pb2.Relationship) -> "Relationship":
-        """Reads it from the wire."""
-        return cls(message.name, message.target_id, Origin.from_message(message.origin))
+def _relationship(message: twin_service_pb2.Relationship) -> Relationship:
+    name, target_id = RelationshipName(message.name), TwinId(message.target_id)
+    return Relationship(name, target_id, _origin(message.origin))
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,8 +92,8 @@ class Twin:
             message.history_head,
             message.retired,
             message.successor_id or None,
-            tuple(Property.from_message(each) for each in message.properties),
-            tuple(Relationship.from_message(each) for each in message.relationships),
+            tuple(_property(each) for each in message.properties),
+            tuple(_relationship(each) for each in message.relationships),
             height,
             message.partial,
         )
@@ -167,14 +130,13 @@ class TwinUpdate:
         cls, message: twin_service_pb2.TwinUpdate, resume_at: Cursor | None = None
     ) -> "TwinUpdate":
         """Reads it from the wire; without `resume_at` its own place is where to resume."""
-        origin = Origin.from_message(message.origin)
         return cls(
             message.twin_id,
             message.version,
             message.operation,
             message.operation_index,
-            origin,
-            resume_at or origin.cursor,
+            _origin(message.origin),
+            resume_at or Cursor.from_message(message.origin.cursor),
             message.withheld,
         )
 

@@ -7,7 +7,7 @@ from typing import Final, TypeAlias
 from twinledger.client.operations import Operation
 from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.client.sending.window import Outcome
+from twinledger.client.sending.window import TransactionResult
 
 ManyItem: TypeAlias = Operation | Sequence[Operation] | SignedTransaction
 """One transaction of many: its operations, or what `sign` returned."""
@@ -20,7 +20,7 @@ _SIGNED_AT_ONCE: Final = 32
 
 async def outcomes_of(
     pipeline: Pipeline, signed: Signing, items: Iterable[ManyItem] | AsyncIterable[ManyItem]
-) -> AsyncGenerator[Outcome, None]:
+) -> AsyncGenerator[TransactionResult, None]:
     """Each item's outcome when it is known, in any order.
 
     Raises:

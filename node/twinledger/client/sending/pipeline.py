@@ -27,8 +27,9 @@ from twinledger.client.connection.session import Session, Settle, receipt_of, st
 from twinledger.client.records.receipts import Stage, TransactionStatus, Wait
 from twinledger.client.sending.batches import Batches
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.client.sending.window import Item, Outcome, Window
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.client.sending.window import Item, TransactionResult, Window
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 from twinledger.v1 import ledger_service_pb2
 
 if TYPE_CHECKING:
@@ -126,7 +127,7 @@ class Pipeline:
         while self._broken or not self._window.room:
             await self._change()
 
-    async def take(self) -> list[Outcome]:
+    async def take(self) -> list[TransactionResult]:
         """The outcomes known so far, at least one; none when all have been taken.
 
         Raises:
@@ -136,7 +137,7 @@ class Pipeline:
             await self._change()
         return self.take_known()
 
-    def take_known(self) -> list[Outcome]:
+    def take_known(self) -> list[TransactionResult]:
         """The outcomes known so far, perhaps none."""
         outcomes = self._window.take()
         self._changed.set()

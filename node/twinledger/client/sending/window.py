@@ -10,16 +10,17 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.client.connection.failures import NoEffect
-from twinledger.client.records.receipts import Receipt, TransactionStatus
+from twinledger.client.records.receipts import TransactionReceipt, TransactionStatus
 from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, SignedTransaction
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.errors import LedgerError
 
 MESSAGE_TRANSACTIONS_MAX: Final = 256
 """A message holds no more bytes than one transaction may have, either."""
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class TransactionResult:
     """What became of one of many transactions.
 
     Attributes:
@@ -35,7 +36,7 @@ class Outcome:
     error: LedgerError | None
 
     @property
-    def receipt(self) -> Receipt:
+    def receipt(self) -> TransactionReceipt:
         """The receipt of a committed transaction.
 
         Raises:
@@ -84,7 +85,7 @@ class Window:
         self._added = 0
         self._unsettled: dict[int, Item] = {}
         self._queue: deque[Item] = deque()
-        self._outcomes: list[Outcome] = []
+        self._outcomes: list[TransactionResult] = []
         self.settled: int = 0
 
     @property
@@ -119,7 +120,7 @@ class Window:
             except LedgerError as error:
                 self.settle(item, None, error)
 
-    def take(self) -> list[Outcome]:
+    def take(self) -> list[TransactionResult]:
         """The outcomes known so far, each once."""
         outcomes, self._outcomes = self._outcomes, []
         return outcomes
@@ -177,7 +178,7 @@ class Window:
         error = error and item.transaction.ended(error)
         item.sent_at = 0.0
         if self._unsettled.pop(item.position, None) is not None:
-            self._outcomes.append(Outcome(item.position, item.transaction, status, error))
+            self._outcomes.append(TransactionResult(item.position, item.transaction, status, error))
             self.settled += 1
 
     def give_up(self, now: float, why: LedgerError) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from twinledger.client import Identity, Ledger, Operation, Receipt
+from twinledger.client import Identity, Ledger, Operation, TransactionReceipt
 from twinledger.client.operations import admit_identity
 from twinledger.demos.water.gateways import Gateway
 from twinledger.demos.water.network import Network
@@ -23,7 +23,7 @@ def make_keys(layout: Layout, gateways: Sequence[Gateway]) -> Keys:
 
 async def admit(
     ledger: Ledger, layout: Layout, keys: Keys, gateways: Sequence[Gateway]
-) -> list[Receipt]:
+) -> list[TransactionReceipt]:
     """Each member's admin admits the member's own identities, in one transaction a member."""
     receipts = []
     for member in layout.members:
@@ -39,7 +39,7 @@ async def admit(
 
 async def write_network(
     ledger: Ledger, keys: Keys, network: Network, gateways: Sequence[Gateway]
-) -> list[Receipt]:
+) -> list[TransactionReceipt]:
     """Each member's operator creates the member's twins, then relates them."""
     created = await _submit_each(ledger, keys, creations(network, gateways))
     return created + await _submit_each(ledger, keys, relations(network, gateways))
@@ -47,7 +47,7 @@ async def write_network(
 
 async def _submit_each(
     ledger: Ledger, keys: Keys, signed_by: Mapping[str, Sequence[Operation]]
-) -> list[Receipt]:
+) -> list[TransactionReceipt]:
     return [
         await ledger.submit(*operations, authors=[keys[name]])
         for name, operations in signed_by.items()

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncIterable, AsyncIterator, Mapping
 from dataclasses import dataclass
 
-from twinledger.client import Identity, Ledger, Receipt, SignedTransaction
+from twinledger.client import Identity, Ledger, SignedTransaction, TransactionReceipt
 from twinledger.demos.water.scenario import Reading
 
 WINDOW = 256
@@ -23,7 +23,7 @@ class Delivered:
     """A reading that stands in a block."""
 
     reading: Reading
-    receipt: Receipt
+    receipt: TransactionReceipt
 
 
 class Delivery:

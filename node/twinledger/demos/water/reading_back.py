@@ -90,5 +90,5 @@ def _level(update: TwinUpdate) -> LevelReading:
         observed_at_us=update.origin.observed_at_us,
         level_m=change.set.double_value,
         author=update.origin.authors[0],
-        height=update.origin.cursor.height,
+        height=update.origin.height,
     )

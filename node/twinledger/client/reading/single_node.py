@@ -1,0 +1,64 @@
+"""Calls that ask one node one question, without retries and without proofs.
+
+Each takes the node and a timeout in seconds, so it can be passed to `Session.read` or `ask_all`.
+"""
+
+from typing import Final
+
+from twinledger.client import wire
+from twinledger.client.connection.nodes import Node
+from twinledger.client.records.chain import Block, NodeStatus
+from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client.records.evidence import ListedEvidence
+from twinledger.consortium.proposals import Proposal
+from twinledger.ledger import names
+from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, operator_service_pb2
+
+PROPOSALS_MAX: Final = 1_000
+
+
+async def ask_consortium(
+    node: Node, seconds: float
+) -> consortium_service_pb2.GetConsortiumResponse:
+    """Returns a node's raw answer about the consortium, which also names the chain and its time."""
+    request = consortium_service_pb2.GetConsortiumRequest()
+    return await node.consortium.GetConsortium(request, timeout=seconds)
+
+
+async def read_consortium(node: Node, seconds: float) -> ConsortiumState:
+    """Returns the consortium as one node reports it."""
+    return ConsortiumState.from_message(await ask_consortium(node, seconds), node.endpoint.name)
+
+
+async def read_proposals(node: Node, seconds: float) -> tuple[int, list[Proposal]]:
+    """Returns a node's height and the newest proposals, at most a thousand, newest first."""
+    request = wire.request(consortium_service_pb2.ListProposalsRequest, page_size=PROPOSALS_MAX)
+    response = await node.consortium.ListProposals(request, timeout=seconds)
+    proposals = [Proposal.decode(each.number, each.record) for each in response.proposals]
+    for each in proposals:
+        # A vote signs the change but not its proposer: a crafted name must not hide the change.
+        names.identity(each.proposer)
+    return response.height, proposals
+
+
+async def read_block(node: Node, seconds: float, height: int) -> Block:
+    """Returns a block as one node reports it."""
+    request = wire.request(ledger_service_pb2.GetBlockRequest, height=height)
+    return Block.from_message((await node.ledger.GetBlock(request, timeout=seconds)).block)
+
+
+async def read_evidence(node: Node, seconds: float, chain_id: bytes) -> list[ListedEvidence]:
+    """Returns all evidence that a node has, after checking it.
+
+    Raises:
+        LedgerError: EVIDENCE_INVALID if the node accuses a key without proof.
+    """
+    request = ledger_service_pb2.ListEvidenceRequest()
+    response = await node.ledger.ListEvidence(request, timeout=seconds)
+    return [ListedEvidence.from_message(each, chain_id) for each in response.evidence]
+
+
+async def read_status(node: Node, seconds: float) -> NodeStatus:
+    """Returns a node's own status."""
+    request = operator_service_pb2.GetStatusRequest()
+    return NodeStatus.from_message(await node.operator.GetStatus(request, timeout=seconds))
