@@ -2,7 +2,7 @@
 
 import grpc
 
-from twinledger.credentials import transport_certificates as certificates
+from twinledger.credentials import certificates
 from twinledger.credentials.certificates import host_names, to_pem
 from twinledger.credentials.channels import Credential
 

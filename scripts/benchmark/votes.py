@@ -24,7 +24,7 @@ from twinledger.consensus import (
     make_entry,
 )
 from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.credentials import transport_certificates as certificates
+from twinledger.credentials import certificates
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.block import BlockBody
 from twinledger.ledger.names import MemberName

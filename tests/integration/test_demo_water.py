@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from twinledger.cli.local.water import water
 from twinledger.client.records.chain import Block
-from twinledger.demos.water import command
 from twinledger.demos.water.chain import read_chain
 from twinledger.demos.water.tally import BlockContents
 
@@ -17,7 +17,7 @@ SMALL = ["--steps", "4", "--json"]
 
 
 def run_demo(*arguments: str) -> Result:
-    return CliRunner().invoke(command, [*SMALL, *arguments])
+    return CliRunner().invoke(water, [*SMALL, *arguments])
 
 
 def test_a_small_day_is_kept_exactly_once_through_the_loss_of_the_leader(tmp_path: Path) -> None:

@@ -17,12 +17,13 @@ from twinledger.cli.shell.connection import Connection, find_target
 from twinledger.client import Code, Identity, Ledger, LedgerError, Role, connect
 from twinledger.client import operations as op
 from twinledger.client.operations import update_node
+from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.credentials.node_keys import LOG, WITNESS
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry, key_path
-from twinledger.maintenance import certificate_rotation as key_rotation
-from twinledger.maintenance.signing_key_rotation import rotate_signing
+from twinledger.maintenance import key_rotation
+from twinledger.maintenance.key_rotation import rotate_signing
 from twinledger.node.configuration import Configuration, load
 
 
@@ -52,7 +53,9 @@ async def new_keys_of_all_members(layout: Layout, ledger: Ledger) -> None:
     before = (await ledger.consortium()).consortium
     for node in layout.nodes:
         settings, connection = of_operator(layout, node)
-        done = await asyncio.to_thread(rotate_signing, settings, connection, [WITNESS, LOG])
+        done = await asyncio.to_thread(
+            rotate_signing, settings, connection, passphrase_of_environment, [WITNESS, LOG]
+        )
         assert done.taken is True
         made = Identity.generate(f"{node.member}/admin")
         await ledger.identities.rotate(
@@ -121,7 +124,12 @@ async def rotate_all_under_load(layout: Layout) -> None:
             for node in layout.nodes:
                 settings, connection = of_operator(layout, node)
                 done = await asyncio.to_thread(
-                    key_rotation.rotate, settings, connection, valid_days=730, drop_old=False
+                    key_rotation.rotate,
+                    settings,
+                    connection,
+                    passphrase_of_environment,
+                    valid_days=730,
+                    drop_old=False,
                 )
                 assert done.shown is True
                 shown.add(done.certificate)

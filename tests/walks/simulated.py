@@ -49,8 +49,7 @@ from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.rules import default_quorum
 from twinledger.devnet import creation
 from twinledger.ledger.errors import LedgerError
-from twinledger.maintenance import certificate_rotation as key_rotation
-from twinledger.maintenance import signing_key_rotation
+from twinledger.maintenance import key_rotation
 from twinledger.node.calls.rates import Rates
 from twinledger.node.calls.shares import Shares
 from twinledger.node.clock import WRONG_US
@@ -664,7 +663,6 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
     yield patch.object(preparation, "MAX_INLINE_BYTES", 1 << 40)
     yield patch.object(creation, "free_ports", lambda count: list(range(10_000, 10_000 + count)))
     yield patch.object(key_rotation, "look", network.look)
-    yield patch.object(signing_key_rotation, "look", network.look)
     # A hundred times an hour each node and client would check and read the same bytes again.
     for module, name in (
         (nacl.bindings, "crypto_sign_open"),

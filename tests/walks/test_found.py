@@ -20,7 +20,7 @@ from twinledger.consensus import election
 from twinledger.credentials.node_keys import public_transports
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import LedgerError
-from twinledger.maintenance import certificate_rotation as key_rotation
+from twinledger.maintenance import key_rotation
 from twinledger.node.peers.vote_signatures import NodeSignatures, sign_with
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.outcomes import Known, Outcomes

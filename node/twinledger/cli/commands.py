@@ -2,54 +2,60 @@
 
 import click
 
-from twinledger.cli.shell.lazy_group import LazyGroup, Verb
+from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
 _HERE = "twinledger.cli"
 
 DEMOS = {
-    "water": Verb(
-        "twinledger.demos.water", "command", "demo", "A day of a real water network on four nodes."
+    "water": LazyCommand(
+        f"{_HERE}.local.water", "water", "demo", "A day of a real water network on four nodes."
     ),
 }
 
 
-@click.group(cls=LazyGroup, verbs=DEMOS, example="twinledger demo water")
+@click.group(cls=LazyGroup, lazy_commands=DEMOS, example="twinledger demo water")
 def demo() -> None:
     """Runs a demonstration on real input."""
 
 
-VERBS = {
-    "keygen": Verb(f"{_HERE}.consortium.keygen", "keygen", "client", "Make a key for an identity."),
-    "genesis": Verb(
+COMMANDS = {
+    "keygen": LazyCommand(
+        f"{_HERE}.consortium.keygen", "keygen", "client", "Make a key for an identity."
+    ),
+    "genesis": LazyCommand(
         f"{_HERE}.consortium.genesis", "genesis", "client", "Make and read genesis files."
     ),
-    "node": Verb(f"{_HERE}.nodes.commands", "node", "client", "Make, run and look at a node."),
-    "devnet": Verb(
+    "node": LazyCommand(
+        f"{_HERE}.nodes.commands", "node", "client", "Make, run and look at a node."
+    ),
+    "devnet": LazyCommand(
         f"{_HERE}.local.devnet", "devnet", "node", "A local consortium of real processes."
     ),
-    "demo": Verb(f"{_HERE}.commands", "demo", "demo", "Demonstrations on real input."),
-    "identity": Verb(
+    "demo": LazyCommand(f"{_HERE}.commands", "demo", "demo", "Demonstrations on real input."),
+    "identity": LazyCommand(
         f"{_HERE}.consortium.identity", "identity", "client", "Admit and revoke identities."
     ),
-    "access": Verb(
+    "access": LazyCommand(
         f"{_HERE}.twins.access", "access", "client", "Who may do what to a twin, and why."
     ),
-    "twin": Verb(f"{_HERE}.twins.commands", "twin", "client", "Change, read and watch twins."),
-    "tx": Verb(
+    "twin": LazyCommand(
+        f"{_HERE}.twins.commands", "twin", "client", "Change, read and watch twins."
+    ),
+    "tx": LazyCommand(
         f"{_HERE}.transactions.tx", "tx", "client", "Submit transactions; ask what became of them."
     ),
-    "block": Verb(f"{_HERE}.transactions.block", "block", "client", "Read blocks."),
-    "consortium": Verb(
+    "block": LazyCommand(f"{_HERE}.transactions.block", "block", "client", "Read blocks."),
+    "consortium": LazyCommand(
         f"{_HERE}.consortium.commands", "consortium", "client", "Members and their nodes."
     ),
-    "verify": Verb(f"{_HERE}.verify", "verify", "client", "Check a proof, offline."),
-    "sim": Verb(f"{_HERE}.local.sim", "sim", "client", "Simulate consensus under faults."),
+    "verify": LazyCommand(f"{_HERE}.verify", "verify", "client", "Check a proof, offline."),
+    "sim": LazyCommand(f"{_HERE}.local.sim", "sim", "client", "Simulate consensus under faults."),
 }
 
 
 @click.group(
     cls=LazyGroup,
-    verbs=VERBS,
+    lazy_commands=COMMANDS,
     context_settings={"help_option_names": ["-h", "--help"]},
     example="""
 twinledger devnet up --nodes 4 --dir D --detach

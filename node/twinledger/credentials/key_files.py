@@ -135,3 +135,17 @@ def _read_private(path: Path) -> str:
         return raw.decode()
     except UnicodeDecodeError as error:
         raise unusable(path, "it is not UTF-8") from error
+
+
+class AskOnce:
+    """Asks for a passphrase once and remembers it."""
+
+    def __init__(self, ask: AskPassphrase) -> None:
+        self._ask = ask
+        self._answer: bytes | None = None
+
+    def __call__(self, path: Path) -> bytes:
+        """The passphrase."""
+        if self._answer is None:
+            self._answer = self._ask(path)
+        return self._answer

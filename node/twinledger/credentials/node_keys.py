@@ -6,7 +6,6 @@ transport.key      proves this node to those it talks to; its public half is its
 NAME.ID.key        made later to replace one of these
 """
 
-import asyncio
 from collections.abc import Container, Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,20 +13,19 @@ from typing import Final
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.credentials.certificates import fingerprint
+from twinledger.credentials.certificates import check as check_certificate
+from twinledger.credentials.certificates import check_pair, fingerprint, generate_key, self_signed
 from twinledger.credentials.channels import Credential
 from twinledger.credentials.key_files import (
+    AskOnce,
     AskPassphrase,
     passphrase_of_environment,
     read_key,
     read_public,
     read_signing_key,
     stored_signing_key,
-    unusable,
     write_key,
 )
-from twinledger.credentials.transport_certificates import check as check_certificate
-from twinledger.credentials.transport_certificates import check_pair, generate_key, self_signed
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose, StoredKey
 from twinledger.ledger.keys import MessageSigner, SigningKey
@@ -92,7 +90,7 @@ class NodeKeys:
         }
         _, witness = read_signing_key(files[WITNESS], Purpose.WITNESS, once)
         _, log = read_signing_key(files[LOG], Purpose.LOG, once)
-        keys = cls(witness, log, _read_transports(folder, once))
+        keys = cls(witness, log, read_transports(folder, once))
         keys.check(record, made_later=made.keys())
         return keys
 
@@ -131,27 +129,6 @@ class NodeKeys:
         """Whether a record names the witness and the log key that are in use."""
         used = (self.witness.public_key, self.log.public_key)
         return record is not None and (record.witness_key, record.log_key) == used
-
-
-@dataclass(slots=True)
-class KeysLeft:
-    """Since when a node's record has named other keys than those that the node signs with.
-
-    Attributes:
-        keys: Those that it signs with.
-        height: The block with which the record left them; -1 while it has not.
-    """
-
-    keys: NodeKeys
-    height: int = -1
-
-    def executed(self, height: int, before: Node | None, after: Node | None) -> None:
-        """Takes the node's record before and after a block.
-
-        What changes later does not count: the heads from there on may need the next key already.
-        """
-        if self.keys.are_of(before) and not self.keys.are_of(after):
-            self.height = height
 
 
 def check_public_keys(folder: Path, record: Node) -> None:
@@ -288,45 +265,6 @@ def forget_transports(folder: Path, keep: Iterable[bytes]) -> list[Path]:
     return gone
 
 
-class HeldTransports:
-    """The transport keys that a running node holds: those in its folder, as after a restart.
-
-    It cannot wait for its record to name a new one. The others may execute that block first, and
-    refuse the old certificate before they have told this node of it.
-    """
-
-    def __init__(self, folder: Path, ask: AskPassphrase, held: Iterable[Credential]) -> None:
-        """`held` were read at start; `ask` opens those that come later."""
-        self._folder, self._ask = folder, ask
-        self._read: list[tuple[Path, int, int]] | None = None
-        self.held = tuple(held)
-
-    async def look(self) -> bool:
-        """Reads the folder again if its files have changed; returns whether the keys have.
-
-        Raises:
-            LedgerError: a file cannot be used; what is held stays until the files change again.
-        """
-        before = self.held
-        # In a thread: to open a sealed key takes as long as it should.
-        self.held = await asyncio.to_thread(self._current)
-        return self.held != before
-
-    def _current(self) -> tuple[Credential, ...]:
-        try:
-            stats = [(path, path.stat()) for path in transport_files(self._folder)]
-        except OSError as error:
-            reported, self._read = self._read == [], []
-            if reported:
-                return self.held
-            raise unusable(self._folder, error.strerror or str(error)) from error
-        files = [(path, stat.st_size, stat.st_ctime_ns) for path, stat in stats]
-        unchanged, self._read = files == self._read, files
-        if unchanged or public_transports(self._folder) == [e.certificate for e in self.held]:
-            return self.held
-        return _read_transports(self._folder, self._ask)
-
-
 def _new_transport(name: str) -> Credential:
     key = generate_key()
     return Credential(self_signed(name.partition("/")[2], key), key)
@@ -342,7 +280,8 @@ def transport_files(folder: Path) -> list[Path]:
     return sorted(folder.glob("transport*.key")) or [folder / TRANSPORT]
 
 
-def _read_transports(folder: Path, ask: AskPassphrase) -> tuple[Credential, ...]:
+def read_transports(folder: Path, ask: AskPassphrase) -> tuple[Credential, ...]:
+    """Returns all transport keys in a node's folder, each with its certificate."""
     found = [read_key(path, Purpose.TRANSPORT, ask) for path in transport_files(folder)]
     for each in found:
         check_pair(each.public_key, each.private_key)
@@ -360,17 +299,3 @@ def _check(
     wrong = [file for file, fits in found.items() if not fits and file not in made_later]
     if wrong:
         raise LedgerError(Code.KEY_MISMATCH, f"{', '.join(wrong)} of {record.node_id}")
-
-
-class AskOnce:
-    """Asks for a passphrase once and remembers it."""
-
-    def __init__(self, ask: AskPassphrase) -> None:
-        self._ask = ask
-        self._answer: bytes | None = None
-
-    def __call__(self, path: Path) -> bytes:
-        """The passphrase."""
-        if self._answer is None:
-            self._answer = self._ask(path)
-        return self._answer

@@ -8,12 +8,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.client import connect
-from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
+from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry, profile_path
 from twinledger.devnet.process import NodeProcess
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
 from twinledger.storage.folder.data_folder import DataFolder
+
+_REFRESH_SECONDS: Final = 5.0
 
 LEADER: Final = "leader"
 """Stands for the node that leads now, wherever a node's name is asked for."""
@@ -159,14 +161,10 @@ class Devnet:
                     await asked.take_writes()
                 raise
 
-    async def rolling_restart(
-        self,
-        restarted: Callable[[NodeEntry], None] = lambda _: None,
-        ready_seconds: float = READY_SECONDS,
-    ) -> None:
+    async def rolling_restart(self, ready_seconds: float = READY_SECONDS) -> None:
         """Starts every node again, one after the other; each is drained before it is stopped.
 
-        No client's call fails meanwhile, and writes go on. `restarted` is told of each. Stops at
+        No client's call fails meanwhile, and writes go on. Stops at
         the first node that cannot be drained or does not come back.
 
         Raises:
@@ -176,7 +174,6 @@ class Devnet:
             if self.process(node).pid is not None:
                 await self.drain(node, ready_seconds)
             await self.restart(node.name, ready_seconds)
-            restarted(node)
 
     def down(self, stop_seconds: float = STOP_SECONDS) -> DownReport:
         """Stops every node that runs: asks all at once, and kills those that stay too long."""
@@ -194,3 +191,26 @@ def _answer(views: Sequence[NodeView]) -> bool:
 
 def _follow_one(views: Sequence[NodeView]) -> bool:
     return agreed_leader(views) is not None
+
+
+async def refresh_profile(layout: Layout) -> bool:
+    """Writes profile.toml anew when a certified head commits to other nodes than it names.
+
+    As every client of a devnet does for itself; here it is kept. While no quorum of the members
+    signs, and where nothing is encrypted, it stays as it is.
+
+    Returns:
+        Whether it was written.
+
+    Raises:
+        LedgerError: as `connect` does.
+    """
+    before = layout.profile
+    async with connect(
+        profile=before, identity=layout.identity(), timeout_seconds=_REFRESH_SECONDS
+    ) as ledger:
+        now = ledger.profile
+    if now is None or now.nodes == before.nodes:
+        return False
+    now.save(profile_path(layout.path))
+    return True

@@ -12,9 +12,8 @@ from typing import Final, TypeAlias
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.members import Admin, Member
+from twinledger.consortium.members import Member
 from twinledger.credentials.identity import Identity
-from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.credentials.profile import Profile
 from twinledger.devnet.layout import (
     DEFAULT_IDENTITY,
@@ -29,8 +28,9 @@ from twinledger.devnet.layout import (
 )
 from twinledger.files.user_files import errors_naming, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName, MemberName
+from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
+from twinledger.maintenance.joining import NewMember, create_member
 from twinledger.storage.folder.data_folder import DataFolder
 
 HOST: Final = "127.0.0.1"
@@ -117,9 +117,7 @@ def _genesis(path: Path, name: str, nodes: tuple[NodeEntry, ...]) -> Genesis:
     """Makes every member's keys, and the genesis file that all of their admins signed."""
     now_us = time.time_ns() // 1000
     admins = [Identity.generate(f"{node.member}/{DEFAULT_IDENTITY}") for node in nodes]
-    members = [
-        _member(path, node, admin, now_us) for node, admin in zip(nodes, admins, strict=True)
-    ]
+    members = [_member(path, node, admin) for node, admin in zip(nodes, admins, strict=True)]
     genesis = Genesis.parse(build(name, now_us, members))
     for admin in admins:
         admin.save(key_path(path, admin.name))
@@ -127,16 +125,16 @@ def _genesis(path: Path, name: str, nodes: tuple[NodeEntry, ...]) -> Genesis:
     return genesis
 
 
-def _member(path: Path, node: NodeEntry, admin: Identity, now_us: int) -> Member:
-    keys = NodeKeys.create(node_keys_folder(path, node.name), f"{node.member}/{node.name}")
-    record = keys.record(
-        NodeId(node.name),
-        node.peer_address,
-        node.client_address,
-        valid_until_us=now_us + CERTIFICATE_VALIDITY_US,
+def _member(path: Path, node: NodeEntry, admin: Identity) -> Member:
+    new = NewMember(
+        member=node.member,
+        node_id=node.name,
+        admin=DEFAULT_IDENTITY,
+        peer_address=node.peer_address,
+        client_address=node.client_address,
     )
-    admins = (Admin(DEFAULT_IDENTITY, admin.public_key),)
-    return Member(MemberName(node.member), admins, (record,))
+    member, _ = create_member(node_keys_folder(path, node.name), new, admin, passphrase=None)
+    return member
 
 
 def _make_node(path: Path, node: NodeEntry, raw: bytes, settings: Settings) -> None:

@@ -9,8 +9,9 @@ from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.consortium.members import Admin, Member
-from twinledger.credentials.node_keys import NodeKeys
-from twinledger.files.user_files import write_new_file
+from twinledger.credentials.certificates import check as check_certificate
+from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
+from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
@@ -28,7 +29,7 @@ class NewMember:
     admin: str
     peer_address: str
     client_address: str
-    valid_days: int
+    valid_days: int = CERTIFICATE_VALIDITY_US // _DAY_US
 
     def check(self) -> None:
         """Refuses, with BAD_REQUEST, what no join file can say, before any key is made."""
@@ -44,6 +45,25 @@ class NewMember:
         if self.peer_address == self.client_address:
             said = f"other nodes and clients reach it at two addresses, not both at {address}"
             raise LedgerError(Code.BAD_REQUEST, said)
+
+
+def create_member(
+    keys_folder: Path, new: NewMember, admin: Identity, passphrase: bytes | None
+) -> tuple[Member, NodeKeys]:
+    """Creates and stores the keys of a new member's node; returns the member's record and the keys.
+
+    Raises:
+        LedgerError: CONFIG_INVALID if a key file exists or cannot be written.
+    """
+    keys = NodeKeys.create(keys_folder, f"{new.member}/{new.node_id}", passphrase)
+    record = keys.record(
+        NodeId(new.node_id),
+        new.peer_address,
+        new.client_address,
+        valid_until_us=time.time_ns() // 1000 + new.valid_days * _DAY_US,
+    )
+    admins = (Admin(admin.name.partition("/")[2], admin.public_key),)
+    return Member(MemberName(new.member), admins, (record,)), keys
 
 
 def make_join(
@@ -67,17 +87,23 @@ def make_join(
         admin.save(folder / f"{new.member}.{new.admin}.key", passphrase)
     elif admin.member != new.member:
         raise LedgerError(Code.BAD_REQUEST, f"{admin.name} is no admin of {new.member}")
-    keys = NodeKeys.create(folder / "keys", f"{new.member}/{new.node_id}", passphrase)
-    record = keys.record(
-        NodeId(new.node_id),
-        new.peer_address,
-        new.client_address,
-        valid_until_us=time.time_ns() // 1000 + new.valid_days * _DAY_US,
-    )
-    member = Member(
-        MemberName(new.member), (Admin(admin.name.partition("/")[2], admin.public_key),), (record,)
-    )
+    member, keys = create_member(folder / "keys", new, admin, passphrase)
     signers = {admin.name: admin.key, LOG_LINE: keys.log, WITNESS_LINE: keys.witness}
     raw = build_join(member, signers)
     write_new_file(folder / JOIN_FILE, raw)
     return JoinFile.parse(raw)
+
+
+def read_join_file(path: Path) -> JoinFile:
+    """Read a join file, and refuse one whose node nobody could connect to.
+
+    The ledger takes any bytes for a certificate, so this is where a mistake is noticed in time.
+
+    Raises:
+        LedgerError: JOIN_INVALID; BAD_CERTIFICATE.
+    """
+    join = JoinFile.parse(read_file(path, Code.JOIN_INVALID))
+    for node in join.member.nodes:
+        for certificate in node.certificates:
+            check_certificate(certificate.der, node.node_id)
+    return join

@@ -7,9 +7,7 @@ from typing import Final
 
 import grpc
 
-from twinledger.cli.nodes.status import caller_named
-from twinledger.cli.shell.connection import find_target
-from twinledger.client import Identity
+from twinledger.client import Identity, Profile
 from twinledger.client.connection.failures import from_rpc
 from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
 from twinledger.client.connection.read_tokens import ReadTokens
@@ -22,9 +20,7 @@ _PART_S: Final = 60.0
 """How long one part may take to come."""
 
 
-def back_up_running(
-    name: str, devnet: Path | None, profile: Path | None, key: Path | None, out: Path
-) -> int:
+def back_up_running(name: str, trusted: Profile, identity: Identity | None, out: Path) -> int:
     """Back up a running node, or add to a backup what came since; return the last height.
 
     Raises:
@@ -32,8 +28,6 @@ def back_up_running(
             is no backup of the profile's chain; what the node answers.
         StorageFailure: the disk refused.
     """
-    trusted = find_target(devnet, None, profile).trusted
-    identity = caller_named(devnet, profile, key)
     ways = ways_to(name, endpoints_of(trusted))
     return asyncio.run(_fetch(ways, identity, trusted.chain_id, BackupFolder(out)))
 

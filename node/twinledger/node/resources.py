@@ -11,8 +11,8 @@ from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.nodes import Node as NodeRecord
 from twinledger.consortium.recovery.file import RecoveryFile
-from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
-from twinledger.credentials.node_keys import AskOnce, HeldTransports, NodeKeys
+from twinledger.credentials.key_files import AskOnce, AskPassphrase, passphrase_of_environment
+from twinledger.credentials.node_keys import NodeKeys
 from twinledger.credentials.profile import Profile
 from twinledger.execution.execute import genesis_block, limits_of
 from twinledger.ledger.errors import Code, LedgerError
@@ -20,6 +20,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
 from twinledger.node.configuration import Configuration
+from twinledger.node.keys_in_use import HeldTransports
 from twinledger.node.monitoring import shutting_out
 from twinledger.node.peers.node_records import NodeRecords
 from twinledger.node.peers.transport import PROTOCOL_VERSION

@@ -12,12 +12,12 @@ from typing import Any, Final, Self
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
-from twinledger.credentials.node_keys import KeysLeft
 from twinledger.credentials.profile import Profile
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.assembly import Parts, diallings
 from twinledger.node.configuration import Configuration
+from twinledger.node.keys_in_use import KeysLeft
 from twinledger.node.resources import Resources
 from twinledger.node.serving import Ports
 from twinledger.node.tiles.answers import Tiles

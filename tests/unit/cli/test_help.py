@@ -9,11 +9,8 @@ import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.written_commands import commands_of, understand
-from twinledger.cli.commands import VERBS, root
+from twinledger.cli.commands import COMMANDS, root
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
-
-# Written elsewhere, or with their own tests.
-ELSEWHERE = {("demo", "water")}
 
 
 def commands(
@@ -23,10 +20,9 @@ def commands(
     if isinstance(command, click.Group):
         context = click.Context(command)
         for name in command.list_commands(context):
-            if (*path, name) not in ELSEWHERE:
-                found = command.get_command(context, name)
-                assert found is not None
-                yield from commands(found, (*path, name))
+            found = command.get_command(context, name)
+            assert found is not None
+            yield from commands(found, (*path, name))
 
 
 ALL = dict(commands(root))
@@ -68,7 +64,7 @@ def test_every_example_is_one_that_the_command_line_understands(
 
 def test_the_list_of_commands_says_what_each_is_for(run: Run) -> None:
     shown = run("--help").output
-    for name, verb in VERBS.items():
+    for name, verb in COMMANDS.items():
         assert name in shown
         assert verb.help in shown
 
@@ -97,6 +93,11 @@ def test_an_unknown_command_is_a_usage_error(run: Run) -> None:
         ("rich", "tx --help", "client"),
         ("plyvel", "devnet --help", "node"),
         ("plyvel", "node run --config nowhere.toml", "node"),
+        ("grpc", "node run --config nowhere.toml", "node"),
+        ("grpc", "node status --node utility-1", "client"),
+        ("pydantic", "node status --config nowhere.toml", "node"),
+        ("plyvel", "consortium recover statement --config nowhere.toml --out nothing", "node"),
+        ("rich", "demo water --dir nowhere", "demo"),
         ("wntr", "demo water --dir nowhere", "demo"),
     ],
 )

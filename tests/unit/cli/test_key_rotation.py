@@ -4,7 +4,7 @@ from hashlib import sha256
 
 import pytest
 
-from twinledger.maintenance import certificate_rotation as key_rotation
+from twinledger.maintenance import key_rotation
 
 OLDER, OLD, NEW = b"older", b"old", b"new"
 UNTIL_US = 1_800_000_000_000_000

@@ -4,7 +4,7 @@ import re
 
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode
-from twinledger.cli.nodes.metrics import metrics_text
+from twinledger.cli.nodes.status import metrics_text
 from twinledger.client import NodeStatus
 from twinledger.v1 import operator_service_pb2 as pb
 

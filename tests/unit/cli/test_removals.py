@@ -8,13 +8,13 @@ import pytest
 from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from tests.unit.ledger.refusals import refused
-from twinledger.cli.consortium import changes
 from twinledger.client import Identity
 from twinledger.consortium.changes import RemoveMember
 from twinledger.consortium.plan import plan
 from twinledger.consortium.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
+from twinledger.maintenance import removals
 
 
 async def remove_d(up: str, certified_height: int) -> None:
@@ -37,14 +37,14 @@ async def remove_d(up: str, certified_height: int) -> None:
 
     ledger: Any = SimpleNamespace(node=node, identity=None)
     removal = RemoveMember(MemberName("d"))
-    await changes.check_removal(ledger, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9))
+    await removals.check_removal(ledger, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9))
 
 
 @looped
 async def test_a_removal_needs_enough_others_and_nothing_uncertified_before_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(changes, "_ANSWER_SECONDS", -1.0)
+    monkeypatch.setattr(removals, "_ANSWER_SECONDS", -1.0)
     await remove_d("abcd", certified_height=5)
     await remove_d("abc", certified_height=5)
     with refused(Code.QUORUM_IMPOSSIBLE, "3 other nodes must certify the removal, and 2 answer"):
@@ -73,4 +73,4 @@ async def test_the_own_members_node_is_asked_before_another_that_could_lie() -> 
 
     ledger: Any = SimpleNamespace(node=node, identity=Identity.generate("b/admin"))
     removal = RemoveMember(MemberName("d"))
-    await changes.check_removal(ledger, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9))
+    await removals.check_removal(ledger, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9))

@@ -12,7 +12,7 @@ from twinledger.client import Identity, Profile
 from twinledger.credentials.key_files import read_key, read_public
 from twinledger.credentials.node_keys import NodeKeys, transport_files
 from twinledger.ledger.key_file import Purpose, SealCost, StoredKey
-from twinledger.maintenance import signing_key_rotation as signing
+from twinledger.maintenance import key_rotation as signing
 from twinledger.v1 import operation_pb2, transaction_pb2
 
 ADMIN, NODE = "of the admin", "of the node"

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from twinledger.maintenance import signing_key_rotation as rotation
+from twinledger.maintenance import key_rotation as rotation
 
 
 @pytest.fixture

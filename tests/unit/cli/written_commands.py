@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import click
 
-from twinledger.cli.commands import VERBS, root
+from twinledger.cli.commands import COMMANDS, root
 
 PROGRAM = "twinledger"
 NOT_COMMANDS = {"toml", "ini", "json", "python"}
@@ -66,7 +66,7 @@ def mentions_of(page: str) -> Iterator[list[str]]:
         words = text.replace("\\|", "|").split()
         if words[:1] == [PROGRAM]:
             yield words[1:]
-        elif len(words) > 1 and words[0] in VERBS:
+        elif len(words) > 1 and words[0] in COMMANDS:
             yield words
 
 

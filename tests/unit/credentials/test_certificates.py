@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 from tests.strange_certificates import STRANGE, of_version_5, with_an_extension_twice
-from twinledger.credentials import transport_certificates as certificates
+from twinledger.credentials import certificates
 from twinledger.credentials.certificates import fingerprint, host_names, to_der, to_pem
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.errors import Code, LedgerError

@@ -11,13 +11,13 @@ from twinledger.consortium.nodes import Node
 from twinledger.credentials.node_keys import (
     LOG,
     WITNESS,
-    KeysLeft,
     NodeKeys,
     add_signing_key,
     forget_signing_keys,
     public_keys,
 )
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.keys_in_use import KeysLeft
 
 NAME = "utility/utility-1"
 

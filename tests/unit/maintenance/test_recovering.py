@@ -29,8 +29,13 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.keys import SigningKey
-from twinledger.maintenance.recovery import Survivor, begin_folder, survivor
-from twinledger.maintenance.recovery_files import check_unused, make_draft
+from twinledger.maintenance.recovery import (
+    Survivor,
+    begin_folder,
+    check_unused,
+    make_draft,
+    survivor,
+)
 from twinledger.node.ordering.governor import Judge
 from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.storage.chain.proofs import ChainProofs

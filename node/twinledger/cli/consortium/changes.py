@@ -1,15 +1,11 @@
 """`consortium plan` and `consortium propose`: the same changes, looked at or put to the vote."""
 
-import asyncio
-import time
 from collections.abc import Callable, Collection
-from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import click
 
-from twinledger.cli.consortium.join_files import read_join_file
 from twinledger.cli.consortium.rendering import (
     basis_json,
     plan_json,
@@ -23,7 +19,7 @@ from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.rendering import receipt_json
-from twinledger.client import Ledger, NodeStatus, OperatedNode, TransactionReceipt
+from twinledger.client import Ledger, TransactionReceipt
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
@@ -34,18 +30,14 @@ from twinledger.consortium.changes import (
     ChangeRules,
     RemoveMember,
 )
-from twinledger.consortium.plan import Plan
 from twinledger.consortium.rules import RULE_RANGES
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import MemberName
+from twinledger.maintenance.joining import read_join_file
+from twinledger.maintenance.removals import answering_nodes, check_removal
 
 Act = Callable[[Change, bool, Connection], None]
-
-_ANSWER_SECONDS: Final = 10.0
-"""A node that is up may be away for a moment."""
-_STATUS_SECONDS: Final = 2.0
-_POLL_SECONDS: Final = 0.2
 
 
 def changes(name: str, act: Act, said: str) -> click.Group:
@@ -127,58 +119,6 @@ def show_plan(change: Change, as_json: bool, connection: Connection) -> None:
     else:
         print_basis(now)
         print_plan(planned, answering)
-
-
-async def answering_nodes(ledger: Ledger) -> frozenset[NodeId]:
-    """The nodes that are up, as one of them sees it."""
-    return _answering(await ledger.status())
-
-
-def _answering(status: NodeStatus) -> frozenset[NodeId]:
-    connected = [peer.node_id for peer in status.peers if peer.connected]
-    return frozenset(map(NodeId, (status.node_id, *connected)))
-
-
-async def check_removal(ledger: Ledger, planned: Plan) -> None:
-    """Refuses a removal that too few nodes could certify now.
-
-    Any other change is certified once lost nodes are replaced. But nobody can replace the node of a
-    member that is gone, so nothing might ever be certified again. A node that stays is asked, the
-    own member's if it answers: another could say that nobody does, or that all do.
-
-    Raises:
-        LedgerError: QUORUM_IMPOSSIBLE.
-    """
-    if not isinstance(planned.change, RemoveMember):
-        return
-    deadline = time.monotonic() + _ANSWER_SECONDS
-    node, began = await _who_stays(ledger, planned)
-    while True:
-        status = await node.status()
-        able, needed = planned.certifying(_answering(status))
-        certified = status.certified_height or 0
-        if able >= needed and certified >= began.applied_height:
-            return
-        if time.monotonic() > deadline:
-            detail = f"{needed} other nodes must certify the removal, and {able} answer now"
-            staying = [node.node_id for _, node in planned.after.nodes]
-            if silent := [each for each in staying if each not in _answering(status)]:
-                command = f"twinledger consortium replace-node {silent[0]} join.json"
-                detail += f"; first start {silent[0]}, or have its member replace it: `{command}`"
-            if able >= needed:
-                detail = f"height {certified + 1} waits to be certified, perhaps by whom it removes"
-            raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)
-        await asyncio.sleep(_POLL_SECONDS)
-
-
-async def _who_stays(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, NodeStatus]:
-    """The first node that answers of those that stay, the own member's before others; its state."""
-    own = ledger.identity.member if ledger.identity else ""
-    for _, record in sorted(planned.after.nodes, key=lambda each: each[0] != own):
-        with suppress(LedgerError):
-            node = ledger.node(record.node_id)
-            return node, await node.status(timeout_seconds=_STATUS_SECONDS)
-    raise LedgerError(Code.QUORUM_IMPOSSIBLE, "no node answers of those that would stay")
 
 
 def propose(change: Change, as_json: bool, connection: Connection) -> None:

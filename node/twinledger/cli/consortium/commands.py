@@ -11,7 +11,6 @@ from twinledger.cli.consortium.recover import recover
 from twinledger.cli.consortium.rendering import basis_json, print_basis
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.extras import load_part
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
@@ -19,6 +18,7 @@ from twinledger.client import Consortium, Identity, Ledger, Member, Profile
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.credentials.certificates import fingerprint
 from twinledger.files.user_files import replace_file
+from twinledger.maintenance.joining import JOIN_FILE, NewMember, make_join
 
 _JOIN_EXAMPLE = """
 twinledger consortium join init D --member utility --node utility-1 \\
@@ -81,11 +81,10 @@ def init(folder: Path, identity: Path | None, sealed: bool, as_json: bool, **abo
     it: founders add it to the genesis file (`genesis add`), a member of a running consortium
     proposes it (`consortium propose admit`). Later the folder becomes the node's (`node init`).
     """
-    part = load_part("twinledger.maintenance.joining", "node")
-    new = part.NewMember(**about)
+    new = NewMember(**about)
     admin = Identity.load(identity, ask_passphrase) if identity else None
-    made = part.make_join(folder, new, new_passphrase(folder, sealed), admin)
-    file = folder / part.JOIN_FILE
+    made = make_join(folder, new, new_passphrase(folder, sealed), admin)
+    file = folder / JOIN_FILE
     if as_json:
         print_json({"join_file": str(file), "member": made.member.name, "node_id": new.node_id})
     else:

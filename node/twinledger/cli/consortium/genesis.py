@@ -9,7 +9,6 @@ from typing import Any
 
 import click
 
-from twinledger.cli.consortium.join_files import read_join_file
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
@@ -23,6 +22,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES, Limits
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
+from twinledger.maintenance.joining import read_join_file
 
 _EXAMPLE = """
 twinledger genesis create genesis.json --name "water of Net3"

@@ -1,27 +1,30 @@
 """`twinledger consortium recover`: a new epoch, after a quorum was lost for good."""
 
 from pathlib import Path
+from typing import Any
 
 import click
 
-from twinledger.cli.consortium import recover_rendering as recover_showing
-from twinledger.cli.consortium.join_files import read_join_file
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.extras import load_part
-from twinledger.cli.shell.failures import failures_told
+from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.output import print_fields, print_json, print_table
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.client import Identity, Profile
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.recovery.file import RecoveryFile, draft
-from twinledger.consortium.recovery.judging import double_signers, judge, judge_content, missing
-from twinledger.consortium.recovery.statement import SignedStatement
-from twinledger.credentials.profile import TrustedNode
+from twinledger.client import Identity
+from twinledger.consortium.recovery.file import RecoveryFile
+from twinledger.consortium.recovery.judging import double_signers
+from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
 from twinledger.files.user_files import read_file, replace_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer
+from twinledger.maintenance.joining import read_join_file
+from twinledger.maintenance.recovery_files import (
+    check_complete,
+    profile_of,
+    read_recovery,
+    signatures_missing,
+    with_part,
+    with_signature,
+)
 from twinledger.proofs.verify import at_fork
 
 _EXAMPLE = """
@@ -65,15 +68,16 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
 @json_option
 def statement(config: Path, out: Path, identity: Path | None, as_json: bool) -> None:
     """Writes what a survivor says of itself: its log's end, and the newest heads it has."""
-    part = load_part("twinledger.maintenance.recovery_files", "node")
+    from twinledger.maintenance.recovery import make_statement
+
     admin = Identity.load(identity, ask_passphrase) if identity else None
-    with failures_told():
-        made = part.make_statement(config, admin, ask_passphrase)
+    with storage_errors():
+        made = make_statement(config, admin, ask_passphrase)
     write_new_file(out, made.raw)
     if as_json:
-        print_json(recover_showing.statement_json(made))
+        print_json(statement_json(made))
     else:
-        recover_showing.print_statement(made)
+        print_statement(made)
         click.echo(f"Wrote {out}. Hand it to whoever drafts the recovery.")
 
 
@@ -97,9 +101,11 @@ def draft_file(
     Every survivor's statement goes in, and the join file of every member that brings a fresh node
     (`consortium join init`, with the admin's key that there is).
     """
-    part = load_part("twinledger.maintenance.recovery_files", "node")
-    with failures_told():
-        made = part.make_draft(config, _statements(statements), _joins(joins))
+    from twinledger.maintenance.recovery import make_draft
+
+    signed = [SignedStatement.parse(read_file(each, Code.STATEMENT_INVALID)) for each in statements]
+    with storage_errors():
+        made = make_draft(config, signed, [read_join_file(each) for each in joins])
     write_new_file(file, made.raw)
     _tell(made, as_json)
 
@@ -110,17 +116,7 @@ def draft_file(
 @json_option
 def add(file: Path, part: Path, as_json: bool) -> None:
     """Adds a survivor's statement or a member's join file; refused once somebody has signed."""
-    before = _load(file)
-    if before.signatures:
-        raise LedgerError(Code.RECOVERY_SEALED, f"{before.signatures[0].name} has signed it")
-    raw = read_file(part, Code.RECOVERY_INVALID)
-    statements, members = list(before.statements), list(before.members)
-    try:
-        statements.append(SignedStatement.parse(raw))
-    except LedgerError:
-        members.append(JoinFile.parse(raw))
-    after = draft(before.chain_id, before.epoch, before.fork, statements, members)
-    judge_content(after, at_fork(after).consortium, after.chain_id)
+    after = with_part(read_recovery(file), part)
     replace_file(file, after.raw)
     _tell(after, as_json)
 
@@ -140,14 +136,11 @@ def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
 
     A member signs one recovery of an epoch and never another: two signatures convict it.
     """
-    found = _load(file)
-    consortium = at_fork(found).consortium
-    if missing(found, consortium) <= 0:
+    found = read_recovery(file)
+    if signatures_missing(found) <= 0:
         raise LedgerError(Code.RECOVERY_SEALED)
     _check_unused(found, data)
-    identity = Identity.load(key, ask_passphrase)
-    signed = found.with_signature(Signer(IdentityName(identity.name), identity.key))
-    judge_content(signed, consortium, signed.chain_id)
+    signed = with_signature(found, Identity.load(key, ask_passphrase))
     replace_file(file, signed.raw)
     _tell(signed, as_json)
 
@@ -157,7 +150,7 @@ def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
 @json_option
 def show(file: Path, as_json: bool) -> None:
     """Shows all that a recovery file says, after checking that its parts are right."""
-    _tell(_load(file), as_json)
+    _tell(read_recovery(file), as_json)
 
 
 @recover.command(example="twinledger consortium recover check recovery.json")
@@ -166,11 +159,11 @@ def show(file: Path, as_json: bool) -> None:
 @json_option
 def check(file: Path, data: Path | None, as_json: bool) -> None:
     """Checks that a recovery is complete, and exits 1 when it is not."""
-    found = _load(file)
+    found = read_recovery(file)
     _check_unused(found, data)
-    judge(found, at_fork(found).consortium, found.chain_id)
+    check_complete(found)
     if as_json:
-        print_json(recover_showing.as_json(found, 0))
+        print_json(recovery_json(found, 0))
     else:
         click.echo(f"Complete. Recovery {found.id.hex()} opens epoch {found.epoch}.")
 
@@ -201,10 +194,11 @@ def apply(
     With a survivor's data folder, its log up to the fork is taken over. At least one node needs one
     that has the fork; the others come on by what that one sends them.
     """
-    part = load_part("twinledger.maintenance.recovery_files", "node")
-    found = _load(file)
-    with failures_told():
-        made = part.make_folder(found, folder, genesis, data, (listen_client, listen_peer))
+    from twinledger.maintenance.recovery import make_folder
+
+    found = read_recovery(file)
+    with storage_errors():
+        made = make_folder(found, folder, genesis, data, (listen_client, listen_peer))
     if as_json:
         print_json({"config": str(made.config), "node_id": made.node_id, "log_height": made.height})
     else:
@@ -219,11 +213,8 @@ def apply(
 @json_option
 def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
     """Writes the profile of the fresh nodes: whom a client trusts from now on."""
-    found = _load(file)
-    judge(found, at_fork(found).consortium, found.chain_id)
-    nodes = tuple(TrustedNode.of(node) for join in found.members for node in join.member.nodes)
-    made = Profile(found.chain_id, nodes, found.fork.height + 1, key=key.resolve() if key else None)
-    write_new_file(out, made.to_toml().encode())
+    found = read_recovery(file)
+    write_new_file(out, profile_of(found, key).to_toml().encode())
     if as_json:
         print_json({"profile": str(out), "chain_id": found.chain_id.hex(), "epoch": found.epoch})
     else:
@@ -236,7 +227,7 @@ def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
 @json_option
 def compare(file: Path, other: Path, as_json: bool) -> None:
     """Names the members that signed two recoveries of one epoch, and then exits 1."""
-    one, two = _load(file), _load(other)
+    one, two = read_recovery(file), read_recovery(other)
     both = double_signers((one, at_fork(one).consortium), (two, at_fork(two).consortium))
     if both:
         raise LedgerError(Code.RECOVERY_TWICE, ", ".join(both))
@@ -248,29 +239,124 @@ def compare(file: Path, other: Path, as_json: bool) -> None:
 
 def _check_unused(found: RecoveryFile, data: Path | None) -> None:
     if data is not None:
-        part = load_part("twinledger.maintenance.recovery_files", "node")
-        with failures_told():
-            part.check_unused(found, data)
+        from twinledger.maintenance.recovery import check_unused
 
-
-def _load(file: Path) -> RecoveryFile:
-    """A recovery file whose parts and whose signatures, as far as there are any, are right."""
-    found = RecoveryFile.parse(read_file(file, Code.RECOVERY_INVALID))
-    judge_content(found, at_fork(found).consortium, found.chain_id)
-    return found
-
-
-def _statements(files: tuple[Path, ...]) -> list[SignedStatement]:
-    return [SignedStatement.parse(read_file(each, Code.STATEMENT_INVALID)) for each in files]
-
-
-def _joins(files: tuple[Path, ...]) -> list[JoinFile]:
-    return [read_join_file(each) for each in files]
+        with storage_errors():
+            check_unused(found, data)
 
 
 def _tell(found: RecoveryFile, as_json: bool) -> None:
-    left = missing(found, at_fork(found).consortium)
+    left = signatures_missing(found)
     if as_json:
-        print_json(recover_showing.as_json(found, left))
+        print_json(recovery_json(found, left))
     else:
-        recover_showing.print_recovery(found, left)
+        print_recovery(found, left)
+
+
+def statement_json(made: SignedStatement) -> dict[str, Any]:
+    """A statement for programs."""
+    said = made.statement
+    return {
+        "chain_id": said.chain_id.hex(),
+        "epoch": said.epoch,
+        "member": said.member,
+        "node_id": said.node_id,
+        "log_height": said.log_height,
+        "committed_height": said.committed_height,
+        "signed": _head_json(said.signed),
+        "certified": _head_json(said.certified),
+        "signed_by": [line.name for line in made.file.lines],
+    }
+
+
+def print_statement(made: SignedStatement) -> None:
+    """A statement for people."""
+    said = made.statement
+    print_fields(
+        [
+            ("node", f"{said.node_id} of {said.member}"),
+            ("chain id", said.chain_id.hex()),
+            ("epoch that ended", said.epoch),
+            ("log ends at height", said.log_height),
+            ("committed up to height", said.committed_height),
+            ("newest head signed", _head_text(said.signed)),
+            ("newest head certified", _head_text(said.certified)),
+        ]
+    )
+
+
+def recovery_json(found: RecoveryFile, left: int) -> dict[str, Any]:
+    """A recovery file for programs; `left` members must still sign."""
+    lost = found.may_be_lost
+    return {
+        "recovery_id": found.id.hex(),
+        "chain_id": found.chain_id.hex(),
+        "epoch": found.epoch,
+        "fork": {"height": found.fork.height, "root": found.fork.root.hex()},
+        "may_be_lost": {"first": lost[0], "last": lost[-1]} if lost else None,
+        "statements": [statement_json(each) for each in found.statements],
+        "nodes": [
+            {
+                "member": join.member.name,
+                "node_id": node.node_id,
+                "peer_address": node.peer_address,
+                "client_address": node.client_address,
+            }
+            for join in found.members
+            for node in join.member.nodes
+        ],
+        "signed_by": list(found.signed_by),
+        "signatures_missing": left,
+    }
+
+
+def print_recovery(found: RecoveryFile, left: int) -> None:
+    """A recovery file for people."""
+    lost = found.may_be_lost
+    print_fields(
+        [
+            ("recovery id", found.id.hex()),
+            ("chain id", found.chain_id.hex()),
+            ("opens epoch", found.epoch),
+            ("goes on from height", found.fork.height),
+            ("may be lost", f"heights {lost[0]} to {lost[-1]}" if lost else "nothing is known of"),
+            ("signed by", ", ".join(found.signed_by) or "nobody"),
+            ("must still sign", f"{left} members" if left else "nobody: it is complete"),
+        ]
+    )
+    click.echo()
+    print_table(
+        ("SURVIVOR", "MEMBER", "LOG", "COMMITTED", "SIGNED", "CERTIFIED"),
+        [
+            (
+                said.node_id,
+                said.member,
+                said.log_height,
+                said.committed_height,
+                _height(said.signed),
+                _height(said.certified),
+            )
+            for said in (each.statement for each in found.statements)
+        ],
+    )
+    click.echo()
+    print_table(
+        ("MEMBER", "FRESH NODE", "PEER ADDRESS", "CLIENT ADDRESS"),
+        [
+            (join.member.name, node.node_id, node.peer_address, node.client_address)
+            for join in found.members
+            for node in join.member.nodes
+        ],
+    )
+
+
+def _height(head: StatedHead | None) -> int | None:
+    return None if head is None else head.size - 1
+
+
+def _head_text(head: StatedHead | None) -> str | None:
+    return None if head is None else f"of height {head.size - 1}, root {head.root.hex()}"
+
+
+def _head_json(head: StatedHead | None) -> dict[str, Any] | None:
+    return None if head is None else {"size": head.size, "root": head.root.hex()}

@@ -4,8 +4,6 @@ from pathlib import Path
 
 import click
 
-from twinledger.cli.consortium.changes import answering_nodes, check_removal
-from twinledger.cli.consortium.join_files import read_join_file
 from twinledger.cli.consortium.rendering import (
     basis_json,
     change_text,
@@ -27,6 +25,8 @@ from twinledger.consortium.changes import RemoveMember
 from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import Proposal
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.maintenance.joining import read_join_file
+from twinledger.maintenance.removals import answering_nodes, check_removal
 
 
 @click.command(cls=ExampledCommand, example="twinledger consortium proposals --devnet D")

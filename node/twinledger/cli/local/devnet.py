@@ -2,23 +2,36 @@
 
 import asyncio
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
 import click
+from rich.console import Console
+from rich.live import Live
+from rich.table import Table
 
-from twinledger.cli.local.live_table import follow, waiting
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import devnet_dir_option, json_option
-from twinledger.cli.shell.output import print_json, print_table
-from twinledger.devnet.control import Devnet, DownReport
+from twinledger.cli.shell.options import DIRECTORY, json_option
+from twinledger.cli.shell.output import print_json, print_table, spinner
+from twinledger.devnet.control import Devnet, DownReport, refresh_profile
 from twinledger.devnet.creation import NODES_MAX, create
 from twinledger.devnet.layout import FILE_NAME, Layout
 from twinledger.devnet.status import NodeView, to_json, view_nodes
-from twinledger.devnet.trust import refresh_profile
 from twinledger.ledger.errors import LedgerError
 
+_REFRESH_SECONDS = 0.5
+_LIVE_COLUMNS = ("node", "member", "role", "term", "height", "certified", "head", "pool", "lag")
+
 _DEFAULT_NODES = 4
+_DIR = click.option(
+    "--dir",
+    "folder",
+    type=DIRECTORY,
+    required=True,
+    envvar="TWINLEDGER_DEVNET",
+    help="The devnet's folder. [environment: TWINLEDGER_DEVNET]",
+)
 
 
 _COLUMNS: Final = (
@@ -53,7 +66,7 @@ def devnet() -> None:
     type=click.IntRange(1, NODES_MAX),
     help=f"How many, for a new devnet. [default: {_DEFAULT_NODES}]",
 )
-@devnet_dir_option
+@_DIR
 @click.option("--detach", is_flag=True, help="Return once it runs; else show it until Ctrl-C.")
 @click.option("--insecure", is_flag=True, help="For a new devnet: encrypt nothing.")
 @json_option
@@ -66,7 +79,7 @@ def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: b
     fresh = not (folder / FILE_NAME).exists()
     net = Devnet(_layout(folder, nodes, insecure))
     try:
-        with waiting(f"Starting {len(net.layout.nodes)} nodes and waiting for a leader ..."):
+        with spinner(f"Starting {len(net.layout.nodes)} nodes and waiting for a leader ..."):
             views = asyncio.run(net.up())
         if not fresh:
             _refresh(net.layout, views)
@@ -94,7 +107,7 @@ def _layout(folder: Path, nodes: int | None, insecure: bool) -> Layout:
 
 def _show_until_interrupted(net: Devnet, *, live: bool) -> None:
     try:
-        asyncio.run(follow(net.layout, live=live))
+        asyncio.run(_follow(net.layout, live=live))
     except KeyboardInterrupt:
         click.echo("Stopping ...", err=True)
     finally:
@@ -102,7 +115,7 @@ def _show_until_interrupted(net: Devnet, *, live: bool) -> None:
 
 
 @devnet.command(example="twinledger devnet status --dir D --json")
-@devnet_dir_option
+@_DIR
 @json_option
 def status(folder: Path, as_json: bool) -> None:
     """Says how every node is."""
@@ -114,7 +127,7 @@ def status(folder: Path, as_json: bool) -> None:
 
 @devnet.command(example="twinledger devnet kill leader --dir D")
 @click.argument("name", metavar="NODE|leader")
-@devnet_dir_option
+@_DIR
 @json_option
 def kill(name: str, folder: Path, as_json: bool) -> None:
     """Ends a node with SIGKILL, as a crash would."""
@@ -134,7 +147,7 @@ twinledger devnet restart --rolling --dir D
 )
 @click.argument("name", metavar="[NODE|leader]", required=False)
 @click.option("--rolling", is_flag=True, help="All nodes, one by one, each drained before.")
-@devnet_dir_option
+@_DIR
 @json_option
 def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> None:
     """Starts a node again, at the same ports; stops it first if it runs.
@@ -145,12 +158,12 @@ def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> Non
     if rolling == (name is not None):
         raise click.UsageError("name a node, or say --rolling for all of them")
     net = Devnet(Layout.load(folder))
-    restarted: list[str] = []
-    with waiting(f"Restarting {name or 'every node'} ..."):
+    with spinner(f"Restarting {name or 'every node'} ..."):
         if name is not None:
-            restarted.append(asyncio.run(net.restart(name)).name)
+            restarted = [asyncio.run(net.restart(name)).name]
         else:
-            asyncio.run(net.rolling_restart(lambda node: restarted.append(node.name)))
+            asyncio.run(net.rolling_restart())
+            restarted = [node.name for node in net.layout.nodes]
         _refresh(net.layout, asyncio.run(view_nodes(net.layout)))
     if as_json:
         print_json({"restarted": restarted})
@@ -159,7 +172,7 @@ def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> Non
 
 
 @devnet.command(example="twinledger devnet down --dir D")
-@devnet_dir_option
+@_DIR
 @json_option
 def down(folder: Path, as_json: bool) -> None:
     """Stops every node; what they store stays, and `devnet up` starts them again."""
@@ -203,3 +216,43 @@ def _row(view: NodeView) -> tuple[object, ...]:
     head = known["head"][:16] if known["head"] else None
     shown = ("name", "member", "pid", "client_address", *told)
     return (*(known[key] for key in shown), head)
+
+
+async def _follow(layout: Layout, *, live: bool) -> None:
+    """Shows the nodes until it is cancelled; without `live` it only keeps waiting."""
+    if not live:
+        await asyncio.Event().wait()
+    with Live(console=Console(), auto_refresh=False) as display:
+        while True:
+            display.update(_live_table(await view_nodes(layout)), refresh=True)
+            await asyncio.sleep(_REFRESH_SECONDS)
+
+
+def _live_table(views: Sequence[NodeView]) -> Table:
+    """How the nodes are now; lag is in blocks behind the highest applied one."""
+    shown = Table(title="twinledger devnet", caption="Ctrl-C takes everything down")
+    for column in _LIVE_COLUMNS:
+        shown.add_column(column)
+    highest = max((view.status.applied_height for view in views if view.status), default=0)
+    for view in views:
+        shown.add_row(*_live_row(view, highest))
+    return shown
+
+
+def _live_row(view: NodeView, highest: int) -> tuple[str, ...]:
+    """One node's row."""
+    status = view.status
+    if status is None:
+        state = "down" if view.pid is None else "silent"
+        return (view.entry.name, view.entry.member, state, *("-" * 6))
+    return (
+        view.entry.name,
+        view.entry.member,
+        str(status.role),
+        str(status.term),
+        str(status.applied_height),
+        "-" if status.certified_height is None else str(status.certified_height),
+        status.head.hex()[:12],
+        str(status.pool_transactions),
+        str(highest - status.applied_height),
+    )

@@ -3,17 +3,20 @@
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.extras import load_part
-from twinledger.cli.shell.failures import failures_told
+from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, json_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table
+from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner
+
+if TYPE_CHECKING:
+    from twinledger.maintenance.auditing.drill import Exercise
+    from twinledger.maintenance.auditing.findings import Finding, Report
 
 EX_DATAERR: Final = 65
 _SHOWN: Final = 20
@@ -38,9 +41,10 @@ def audit(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
     it must be, 65 when anything is not: then the first wrong height is named, and each wrong record
     with its key and bytes.
     """
-    part = load_part("twinledger.maintenance.auditing.audit", "node")
-    with failures_told(), _progress() as progress:
-        report = part.audit_folder(data_dir, scratch=scratch, progress=progress)
+    from twinledger.maintenance.auditing.audit import audit_folder
+
+    with storage_errors(), _progress() as progress:
+        report = audit_folder(data_dir, scratch=scratch, progress=progress)
     if as_json:
         print_json(_report_json(report))
     else:
@@ -60,9 +64,10 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
     changed. It audits once for each kind that does not stop the start, so try it on a short chain.
     Exits 65 when something is not found on which anything rests.
     """
-    part = load_part("twinledger.maintenance.auditing.drill", "node")
-    with failures_told(), _waiting("damaging copies"):
-        exercises = list(part.drill_folder(data_dir, scratch=scratch))
+    from twinledger.maintenance.auditing.drill import drill_folder
+
+    with storage_errors(), spinner("damaging copies"):
+        exercises = list(drill_folder(data_dir, scratch=scratch))
     if as_json:
         print_json([_exercise_json(exercise) for exercise in exercises])
     else:
@@ -81,17 +86,7 @@ def _progress() -> Iterator[Callable[[int, int], None]]:
         yield lambda height, last: bar.update(task, completed=height, total=last)
 
 
-@contextmanager
-def _waiting(what: str) -> Iterator[None]:
-    console = Console(stderr=True)
-    if not console.is_terminal:
-        yield
-        return
-    with console.status(what):
-        yield
-
-
-def _print_report(report: Any) -> None:
+def _print_report(report: "Report") -> None:
     rate = f"{report.blocks_per_second:.0f} blocks a second"
     print_fields(
         [
@@ -110,7 +105,7 @@ def _print_report(report: Any) -> None:
         click.echo("Everything is what the log and the genesis file make it.")
         return
     first = report.findings.first
-    if first.height is None:
+    if first is None or first.height is None:
         click.echo("No block is wrong, but what lies beside them is:")
     else:
         click.echo(f"The first wrong height is {first.height}: {first.record} {first.told}.")
@@ -120,7 +115,7 @@ def _print_report(report: Any) -> None:
         click.echo(f"  and {report.findings.count - _SHOWN} more")
 
 
-def _report_json(report: Any) -> dict[str, Any]:
+def _report_json(report: "Report") -> dict[str, Any]:
     first = report.findings.first
     return {
         "sound": report.sound,
@@ -138,7 +133,7 @@ def _report_json(report: Any) -> dict[str, Any]:
     }
 
 
-def _finding_json(finding: Any) -> dict[str, Any]:
+def _finding_json(finding: "Finding") -> dict[str, Any]:
     return {
         "height": finding.height,
         "store": finding.store,
@@ -150,14 +145,14 @@ def _finding_json(finding: Any) -> dict[str, Any]:
     }
 
 
-def _row(exercise: Any) -> tuple[str, ...]:
+def _row(exercise: "Exercise") -> tuple[str, ...]:
     damage = exercise.damage
     found_by = exercise.found_by or ("nothing" if damage.advice else "NOTHING")
     told = exercise.told if len(exercise.told) <= 100 else exercise.told[:97] + "..."  # noqa: PLR2004
     return (damage.what, damage.change, found_by, exercise.code or "-", told)
 
 
-def _exercise_json(exercise: Any) -> dict[str, Any]:
+def _exercise_json(exercise: "Exercise") -> dict[str, Any]:
     return {
         "damaged": exercise.damage.what,
         "how": exercise.damage.change,

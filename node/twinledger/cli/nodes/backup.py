@@ -4,9 +4,9 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.connection import find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.extras import load_part
-from twinledger.cli.shell.failures import failures_told
+from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.consensus import NodeId
@@ -41,15 +41,18 @@ def backup(
     OUT is a folder. It holds what anyone may check and nothing that lets a node vote or sign: no
     term, no vote, no keys.
     """
+    from twinledger.maintenance.backup import write_backup
+    from twinledger.maintenance.live_backup import back_up_running
+
     if len(paths) != (1 if name else 2):
         raise click.UsageError("name a stopped node's DATA_DIR and OUT, or --node NODE and OUT")
     out = paths[-1]
-    with failures_told():
+    with storage_errors():
         if name is None:
-            height = load_part("twinledger.maintenance.backup", "node").write_backup(paths[0], out)
+            height = write_backup(paths[0], out)
         else:
-            part = load_part("twinledger.maintenance.live_backup", "node")
-            height = part.back_up_running(name, devnet, profile, key, out)
+            trusted = find_target(devnet, None, profile).trusted
+            height = back_up_running(name, trusted, find_caller(devnet, profile, key), out)
     if as_json:
         print_json({"backup": str(out), "height": height})
     else:
@@ -70,9 +73,10 @@ def restore(source: Path, node_id: str, folder: Path, as_json: bool) -> None:
     The folder can be audited at once. It has no right to vote or to sign, whatever keys lie beside
     it: its node takes part when the members have recorded it under its new id.
     """
-    part = load_part("twinledger.maintenance.backup", "node")
-    with failures_told():
-        height = part.restore_backup(source, folder, NodeId(node_id))
+    from twinledger.maintenance.backup import restore_backup
+
+    with storage_errors():
+        height = restore_backup(source, folder, NodeId(node_id))
     if as_json:
         print_json({"data_dir": str(folder), "node_id": node_id, "height": height})
     else:

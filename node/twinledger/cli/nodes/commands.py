@@ -4,39 +4,39 @@ from typing import Final
 
 import click
 
-from twinledger.cli.shell.lazy_group import LazyGroup, Verb
+from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
 _HERE: Final = "twinledger.cli.nodes"
-_EXTRA: Final = "client"
-"""What their modules need; the verbs that work on a node's folder ask for `node` themselves."""
 
-VERBS: Final = {
-    "init": Verb(f"{_HERE}.run", "init", _EXTRA, "Make a node's folder."),
-    "run": Verb(f"{_HERE}.run", "run", _EXTRA, "Run a node until it is told to stop."),
-    "status": Verb(
-        f"{_HERE}.status", "status", _EXTRA, "How one node is, or why it stopped last time."
+COMMANDS: Final = {
+    "init": LazyCommand(f"{_HERE}.run", "init", "node", "Make a node's folder."),
+    "run": LazyCommand(f"{_HERE}.run", "run", "node", "Run a node until it is told to stop."),
+    "status": LazyCommand(
+        f"{_HERE}.status", "status", "client", "How one node is, or why it stopped last time."
     ),
-    "rotate-key": Verb(
-        f"{_HERE}.rotation", "rotate_key", _EXTRA, "A new transport key and certificate."
+    "rotate-key": LazyCommand(
+        f"{_HERE}.rotation", "rotate_key", "node", "A new transport key and certificate."
     ),
-    "transfer-leadership": Verb(
-        f"{_HERE}.duties", "transfer_leadership", _EXTRA, "Hand leadership to another node."
+    "transfer-leadership": LazyCommand(
+        f"{_HERE}.operating", "transfer_leadership", "client", "Hand leadership to another node."
     ),
-    "drain": Verb(f"{_HERE}.duties", "drain", _EXTRA, "Make a node safe to stop."),
-    "shut-out": Verb(
-        f"{_HERE}.shut_out", "shut_out", _EXTRA, "Neither hear nor call a member's nodes."
+    "drain": LazyCommand(f"{_HERE}.operating", "drain", "client", "Make a node safe to stop."),
+    "shut-out": LazyCommand(
+        f"{_HERE}.operating", "shut_out", "client", "Neither hear nor call a member's nodes."
     ),
-    "backup": Verb(f"{_HERE}.backup", "backup", _EXTRA, "Back up a node's chain."),
-    "restore": Verb(f"{_HERE}.backup", "restore", _EXTRA, "A new data folder of a backup."),
-    "tiles-token": Verb(f"{_HERE}.tiles", "tiles_token", _EXTRA, "A token for the log over HTTP."),
-    "audit": Verb(f"{_HERE}.audit", "audit", _EXTRA, "Is a data folder sound?"),
-    "drill": Verb(f"{_HERE}.audit", "drill", _EXTRA, "Damage copies; what finds it?"),
+    "backup": LazyCommand(f"{_HERE}.backup", "backup", "node", "Back up a node's chain."),
+    "restore": LazyCommand(f"{_HERE}.backup", "restore", "node", "A new data folder of a backup."),
+    "tiles-token": LazyCommand(
+        f"{_HERE}.tiles", "tiles_token", "client", "A token for the log over HTTP."
+    ),
+    "audit": LazyCommand(f"{_HERE}.audit", "audit", "node", "Is a data folder sound?"),
+    "drill": LazyCommand(f"{_HERE}.audit", "drill", "node", "Damage copies; what finds it?"),
 }
 
 
 @click.group(
     cls=LazyGroup,
-    verbs=VERBS,
+    lazy_commands=COMMANDS,
     example="""
 twinledger node init --id utility-1 --genesis genesis.json --dir node
 twinledger node run --config node/node.toml

@@ -1,16 +1,20 @@
 """`twinledger node rotate-key`."""
 
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.extras import load_part
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.credentials.certificates import fingerprint
+from twinledger.credentials.node_keys import LOG, WITNESS
+
+if TYPE_CHECKING:
+    from twinledger.maintenance.key_rotation import SigningRotation
 
 
 @click.command(
@@ -58,16 +62,22 @@ def rotate_key(
         raise click.UsageError("--renew changes no key, so there is none to drop")
     if (witness or log) and (drop_old or renew):
         raise click.UsageError("--witness and --log are not about certificates")
-    part = load_part("twinledger.maintenance.certificate_rotation", "node")
-    settings = load_part("twinledger.node.configuration", "node").load(config)
-    signing = connection.signing_for(part.owner(settings))
+    from twinledger.maintenance import key_rotation
+    from twinledger.node.configuration import load
+
+    settings = load(config)
+    signing = connection.signing_for(key_rotation.owner(settings))
     if witness or log:
-        _rotate_signing(settings, signing, as_json, witness=witness, log=log)
+        names = [WITNESS] * witness + [LOG] * log
+        rotation = key_rotation.rotate_signing(settings, signing, ask_passphrase, names)
+        _print_signing_keys(rotation, settings.node.id, as_json)
         return
     if renew:
-        done = part.renew(settings, signing, valid_days=valid_days)
+        done = key_rotation.renew(settings, signing, valid_days=valid_days)
     else:
-        done = part.rotate(settings, signing, valid_days=valid_days, drop_old=drop_old)
+        done = key_rotation.rotate(
+            settings, signing, ask_passphrase, valid_days=valid_days, drop_old=drop_old
+        )
     if as_json:
         print_json(
             {
@@ -85,17 +95,12 @@ def rotate_key(
         click.echo("The node does not answer; it takes the new key into use when it runs again.")
 
 
-def _rotate_signing(
-    settings: Any, connection: Connection, as_json: bool, *, witness: bool, log: bool
-) -> None:
-    part = load_part("twinledger.maintenance.signing_key_rotation", "node")
-    names = [part.WITNESS] * witness + [part.LOG] * log
-    done = part.rotate_signing(settings, connection, names)
+def _print_signing_keys(done: "SigningRotation", node_id: str, as_json: bool) -> None:
     if as_json:
         keys = {name.removesuffix(".key"): key.hex() for name, key in done.keys.items()}
         print_json(
             {
-                "node_id": settings.node.id,
+                "node_id": node_id,
                 "keys": keys,
                 "height": done.height,
                 "taken": done.taken,

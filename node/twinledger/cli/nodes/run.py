@@ -5,7 +5,6 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.extras import load_part
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.passphrases import ask_passphrase
@@ -36,8 +35,9 @@ def init(
     The folder is the one that `consortium join init` made: it holds the node's keys in keys/, and
     they must be those that the genesis file names.
     """
-    part = load_part("twinledger.maintenance.node_folder", "node")
-    config = part.make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
+    from twinledger.maintenance.node_folder import make_node_folder
+
+    config = make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
     if as_json:
         print_json({"config": str(config), "node_id": node_id})
     else:
@@ -59,4 +59,6 @@ def run(ctx: click.Context, config: Path, peers: Path | None) -> None:
     75 temporary (disk full), 78 configuration; others are faults. last_exit.json in its data folder
     says why, and `node status` shows it.
     """
-    ctx.exit(load_part("twinledger.node.main", "node").run(config, ask_passphrase, peers))
+    from twinledger.node import main
+
+    ctx.exit(main.run(config, ask_passphrase, peers))

@@ -2,27 +2,31 @@
 
 import asyncio
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable
 from dataclasses import asdict
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
-from twinledger.cli.nodes.metrics import metrics_text
-from twinledger.cli.shell.connection import find_target, names_a_node
+from twinledger.cli.shell.connection import find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.extras import load_part
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
-from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.cli.shell.rendering import node_status_json
-from twinledger.client import Identity, NodeStatus
-from twinledger.client.connection.attempts import Attempts, Deadline
-from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
-from twinledger.client.connection.read_tokens import ReadTokens
-from twinledger.client.reading.single_node import ask_consortium, read_status
+from twinledger.client import NodeRole, NodeStatus
+from twinledger.client.connection.nodes import endpoints_of, ways_to
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.maintenance.node_status import ask_status
+
+_METRICS: Final = {
+    "height": "The last height in the log.",
+    "applied_height": "The last executed height.",
+    "certified_height": "The height of the newest certificate.",
+    "pool_transactions": "Transactions that wait here.",
+    "disk_free_bytes": "Free space where the data lies.",
+    "evidence_count": "Witnesses that are convicted of signing two histories.",
+}
 
 
 @click.command(
@@ -65,11 +69,13 @@ def status(
     if (config is None) == (name is None):
         raise click.UsageError("name the node by --config or by --node")
     if config is not None:
-        ways = load_part("twinledger.maintenance.node_folder", "node").own_endpoints(config)
+        from twinledger.maintenance.node_folder import own_endpoints
+
+        ways = own_endpoints(config)
     else:
         ways = ways_to(name or "", endpoints_of(find_target(devnet, None, profile).trusted))
     try:
-        found = asyncio.run(ask_status(ways, caller_named(devnet, profile, key), seconds))
+        found = asyncio.run(ask_status(ways, find_caller(devnet, profile, key), seconds))
     except LedgerError as error:
         if config is None or error.code is not Code.CONNECTION_LOST:
             raise
@@ -83,41 +89,11 @@ def status(
         _print_status(found)
 
 
-def caller_named(devnet: Path | None, profile: Path | None, key: Path | None) -> Identity | None:
-    """The key that was named, else the target's; a node tells strangers nothing."""
-    if key is not None:
-        return Identity.load(key, ask_passphrase)
-    if devnet is None and profile is None and not names_a_node():
-        return None
-    return find_target(devnet, None, profile).identity
-
-
-async def ask_status(
-    ways: Sequence[Endpoint], identity: Identity | None, seconds: float
-) -> NodeStatus:
-    """Ask one node, of which these are the endpoints, how it is.
-
-    Raises:
-        LedgerError: what it answers; CONNECTION_LOST when it does not.
-    """
-    tokens = ReadTokens(identity)
-    nodes = Nodes(ways, tokens)
-
-    async def attempt(asked: Node, seconds: float) -> NodeStatus:
-        if not tokens.chain_id:
-            tokens.learn_chain((await ask_consortium(asked, seconds)).chain_id)
-        return await read_status(asked, seconds)
-
-    try:
-        return await Attempts(nodes, Deadline(seconds)).run(attempt)
-    finally:
-        await nodes.close()
-
-
 def _last_exit(config: Path) -> dict[str, Any] | None:
-    settings = load_part("twinledger.node.configuration", "node").load(config)
-    storage = load_part("twinledger.storage.folder.data_folder", "node")
-    last = storage.DataFolder.last_exit(settings.node.data_dir)
+    from twinledger.node.configuration import load
+    from twinledger.storage.folder.data_folder import DataFolder
+
+    last = DataFolder.last_exit(load(config).node.data_dir)
     return asdict(last) if last else None
 
 
@@ -185,3 +161,41 @@ def _clock_text(ahead_us: int | None) -> str:
 
 def _milliseconds(time_us: int | None) -> str:
     return "-" if time_us is None else f"{time_us / 1e3:.1f} ms"
+
+
+def metrics_text(status: NodeStatus) -> str:
+    """How a node is, in Prometheus's text format: gauges of this node, ready to be scraped."""
+    lines = list[str]()
+
+    def gauge(name: str, said: str, values: Iterable[tuple[str, int]]) -> None:
+        lines.extend([f"# HELP twinledger_{name} {said}", f"# TYPE twinledger_{name} gauge"])
+        lines.extend(f"twinledger_{name}{{{labels}}} {value}" for labels, value in values)
+
+    own = f'node="{status.node_id}"'
+    for name, said in _METRICS.items():
+        value = getattr(status, name)
+        gauge(name, said, [] if value is None else [(own, value)])
+    gauge("leads", "Whether this node orders.", [(own, int(status.role is NodeRole.LEADER))])
+    gauge("shut_out", "Members that its operator shut out.", [(own, len(status.shut_out))])
+    gauge("warnings", "What the operator should know now.", [(own, len(status.warnings))])
+    gauge(
+        "certificate_days_left",
+        "Days for which a node's newest certificate still counts.",
+        [(f'node="{node}"', days) for node, days in status.certificate_days_left.items()],
+    )
+    gauge(
+        "clock_ahead_us",
+        "How far the clock of a node's machine is ahead of those of most nodes.",
+        [(own, status.clock_ahead_us), *_of_peers(status, "clock_ahead_us")],
+    )
+    gauge(
+        "round_trip_us",
+        "How long a message takes from this node to another and back.",
+        _of_peers(status, "round_trip_us"),
+    )
+    return "\n".join(lines) + "\n"
+
+
+def _of_peers(status: NodeStatus, name: str) -> list[tuple[str, int]]:
+    values = [(peer.node_id, getattr(peer, name)) for peer in status.peers]
+    return [(f'node="{node}"', value) for node, value in values if value is not None]

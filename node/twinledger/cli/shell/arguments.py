@@ -3,7 +3,6 @@
 import json
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Any
 
 import click
 
@@ -83,8 +82,3 @@ def hex_bytes(text: str, size: int, what: str) -> bytes:
     if len(found) != size:
         raise LedgerError(Code.BAD_REQUEST, f"{what} is {2 * size} hex digits, not {text!r}")
     return found
-
-
-def fields_of(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
-    """Pairs as a dictionary, without those that say nothing."""
-    return {name: value for name, value in pairs if value is not None}

@@ -15,7 +15,7 @@ import click
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Ledger, OutcomeUnknown, Profile, connect
-from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
+from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -66,6 +66,11 @@ class Connection:
     timeout_seconds: float
     verify: bool = True
     node: str | None = None
+
+    @property
+    def profile_file(self) -> Path | None:
+        """The file that names the nodes: the devnet's profile, or the one that the user named."""
+        return profile_path(self.target.devnet.path) if self.target.devnet else self.target.file
 
     def key_file(self, identity: str) -> Path | None:
         """Where a new key for this identity belongs; None when no devnet says so.
@@ -221,7 +226,7 @@ def find_target(devnet: Path | None, identity: str | None, profile: Path | None)
     return Target(trusted, identity_of_key, file=profile)
 
 
-def names_a_node() -> bool:
+def _environment_names_a_target() -> bool:
     """Whether the environment names a devnet or a profile."""
     return any(_from_environment(name) for name in (DEVNET_VARIABLE, PROFILE_VARIABLE))
 
@@ -239,3 +244,36 @@ def _of_devnet(folder: Path, identity: str | None) -> Target:
         devnet=layout,
         identity_named=identity is not None,
     )
+
+
+def also_sign_option(command: Command) -> Command:
+    """`--also-sign KEY`, as often as wanted; the command gets `also`, key files."""
+    option = click.option(
+        "--also-sign",
+        "also",
+        type=FILE,
+        multiple=True,
+        metavar="KEY",
+        help="Another identity's key file, which signs too.",
+    )
+    return option(command)
+
+
+def authors_of(connection: Connection, also: tuple[Path, ...]) -> tuple[Identity, ...]:
+    """Who signs: the connection's own identity first.
+
+    Raises:
+        LedgerError: KEY_EXPOSED, KEY_LOCKED or CONFIG_INVALID, naming the file.
+    """
+    own = connection.target.identity
+    others = [Identity.load(path, ask_passphrase) for path in also]
+    return (own, *others) if own else tuple(others)
+
+
+def find_caller(devnet: Path | None, profile: Path | None, key: Path | None) -> Identity | None:
+    """The key that was named, else the target's; a node tells strangers nothing."""
+    if key is not None:
+        return Identity.load(key, ask_passphrase)
+    if devnet is None and profile is None and not _environment_names_a_target():
+        return None
+    return find_target(devnet, None, profile).identity

@@ -6,7 +6,6 @@ from contextlib import contextmanager
 
 import click
 
-from twinledger.cli.shell.extras import load_part
 from twinledger.ledger.errors import Code, LedgerError
 
 _JSON = "twinledger.cli.json"
@@ -36,10 +35,11 @@ def error_json(error: LedgerError) -> dict[str, str]:
 
 
 @contextmanager
-def failures_told() -> Iterator[None]:
+def storage_errors() -> Iterator[None]:
     """A disk that refuses is told as an error of the catalogue."""
-    failure = load_part("twinledger.storage.disk.failure", "node").StorageFailure
+    from twinledger.storage.disk.failure import StorageFailure  # needs the extra `node`
+
     try:
         yield
-    except failure as error:
+    except StorageFailure as error:
         raise LedgerError(Code(error.code), error.sentence.removesuffix(".")) from error

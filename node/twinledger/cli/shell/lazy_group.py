@@ -2,12 +2,12 @@
 
 import errno
 from dataclasses import dataclass
+from importlib import import_module
 from typing import Any, Final
 
 import click
 
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.extras import load_part, missing
 from twinledger.cli.shell.failures import report, use_json, wants_json
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -18,9 +18,14 @@ _UNWRITTEN: Final = {
 }
 """What keeps output from being written: it may be a file on a disk."""
 
+_NODE_LIBRARIES: Final = frozenset(
+    {"grpc_health", "grpc_reflection", "hypercorn", "networkx", "plyvel", "pydantic", "starlette"}
+)
+"""The libraries of the extra `node`. Some client commands need them only for a node's folder."""
+
 
 @dataclass(frozen=True, slots=True)
-class Verb:
+class LazyCommand:
     """Where a command is found.
 
     Attributes:
@@ -39,14 +44,14 @@ class Verb:
 class LazyGroup(ExampledGroup):
     """A group that knows its commands by name; the outermost one reports errors."""
 
-    def __init__(self, *args: Any, verbs: dict[str, Verb], **kwargs: Any) -> None:
-        """`verbs` in the order in which they are listed."""
+    def __init__(self, *args: Any, lazy_commands: dict[str, LazyCommand], **kwargs: Any) -> None:
+        """`lazy_commands` in the order in which they are listed."""
         super().__init__(*args, **kwargs)
-        self._verbs = verbs
+        self._lazy_commands = lazy_commands
 
     def list_commands(self, _ctx: click.Context) -> list[str]:
         """The names, in the order of the table."""
-        return list(self._verbs)
+        return list(self._lazy_commands)
 
     def get_command(self, _ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Imports the command.
@@ -54,18 +59,21 @@ class LazyGroup(ExampledGroup):
         Raises:
             LedgerError: MISSING_EXTRA, naming it.
         """
-        verb = self._verbs.get(cmd_name)
-        if verb is None:
+        entry = self._lazy_commands.get(cmd_name)
+        if entry is None:
             return None
-        command = getattr(load_part(verb.module, verb.extra), verb.attribute)
+        try:
+            command = getattr(import_module(entry.module), entry.attribute)
+        except ModuleNotFoundError as error:
+            raise _missing_extra(entry.extra, error) from error
         if not isinstance(command, click.Command):
-            raise LedgerError(Code.INTERNAL, f"{verb.module}.{verb.attribute} is no command")
+            raise LedgerError(Code.INTERNAL, f"{entry.module}.{entry.attribute} is no command")
         return command
 
     def format_commands(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Lists the commands without importing any."""
         with formatter.section("Commands"):
-            formatter.write_dl([(name, verb.help) for name, verb in self._verbs.items()])
+            formatter.write_dl([(name, entry.help) for name, entry in self._lazy_commands.items()])
 
     def invoke(self, ctx: click.Context) -> Any:
         """Runs the command; an error of ours ends the outermost one with exit code 1.
@@ -97,5 +105,16 @@ class LazyGroup(ExampledGroup):
             return super().invoke(ctx)
         except ModuleNotFoundError as error:
             # Some commands import what is slow only once they run.
-            verb = self._verbs.get(ctx.invoked_subcommand or "")
-            raise missing(verb.extra if verb else "client", error) from error
+            entry = self._lazy_commands.get(ctx.invoked_subcommand or "")
+            raise _missing_extra(entry.extra if entry else "client", error) from error
+
+
+def _missing_extra(extra: str, error: ModuleNotFoundError) -> Exception:
+    """Returns the error that names the extra to install; a missing module of ours stays a bug."""
+    library = (error.name or "").partition(".")[0]
+    if library == "twinledger":
+        return error
+    if extra == "client" and library in _NODE_LIBRARIES:
+        extra = "node"
+    detail = f"no module named {error.name}; run: pip install 'twinledger[{extra}]'"
+    return LedgerError(Code.MISSING_EXTRA, detail)

@@ -52,19 +52,6 @@ def json_option(command: Command) -> Command:
     return option(command)
 
 
-def devnet_dir_option(command: Command) -> Command:
-    """`--dir`, the folder of a devnet."""
-    option = click.option(
-        "--dir",
-        "folder",
-        type=DIRECTORY,
-        required=True,
-        envvar="TWINLEDGER_DEVNET",
-        help="The devnet's folder. [environment: TWINLEDGER_DEVNET]",
-    )
-    return option(command)
-
-
 def expected_version_option(command: Command) -> Command:
     """`--expected-version`, compare-and-set."""
     option = click.option(

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from datetime import UTC, datetime
 from typing import Any
 
@@ -45,3 +46,11 @@ def time_text(time_us: int | None) -> str | None:
     except (ValueError, OverflowError):
         # A device may claim any time; the year 300,000 has no calendar form.
         return f"{time_us} us"
+
+
+def spinner(text: str) -> AbstractContextManager[object]:
+    """Returns a context that displays a spinner with this text if standard error is a terminal."""
+    from rich.console import Console  # slow to import, and not part of the base installation
+
+    console = Console(stderr=True)
+    return console.status(text) if console.is_terminal else nullcontext()

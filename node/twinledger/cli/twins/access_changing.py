@@ -7,10 +7,14 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.arguments import time_of
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import (
+    Connection,
+    also_sign_option,
+    authors_of,
+    connection_options,
+)
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
-from twinledger.cli.shell.signing import also_sign_option, authors_of
 from twinledger.cli.twins.writing import report
 from twinledger.client import Effect, Ledger, Permission, TransactionReceipt
 from twinledger.client.access_json import effect_named, permission_named

@@ -4,13 +4,16 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 
-from rich.progress import Progress
+from rich.console import Console
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, SpinnerColumn, TextColumn
+from rich.progress import TimeElapsedColumn as Elapsed
 
 from twinledger.client import connect
 from twinledger.demos.water.consortium import Keys, admit, make_keys, write_network
 from twinledger.demos.water.delivery import Delivery
-from twinledger.demos.water.gateways import REGULATOR, Gateway, assign_gateways
+from twinledger.demos.water.gateways import MEMBERS, REGULATOR, Gateway, assign_gateways
 from twinledger.demos.water.hydraulics import simulate_net3
 from twinledger.demos.water.network import Day, Network
 from twinledger.demos.water.outage import Outage
@@ -19,6 +22,7 @@ from twinledger.demos.water.result import LeaderLoss, Result
 from twinledger.demos.water.scenario import Reading, readings
 from twinledger.demos.water.timeline import Timeline
 from twinledger.devnet.control import Devnet
+from twinledger.devnet.creation import create
 from twinledger.ledger.errors import invariant
 
 TANK = "tank-1"
@@ -167,3 +171,25 @@ def _loss(outage: Outage, timeline: Timeline) -> LeaderLoss:
     without, pause = timeline.seconds_without_leader, timeline.longest_pause
     invariant(without is not None and pause is not None, "the leader was lost before the end")
     return LeaderLoss(outage.killed, outage.successor, without or 0.0, pause or 0.0)
+
+
+def run_in(folder: Path, steps: int, *, quiet: bool) -> Result:
+    """Creates a devnet in `folder`, runs the demonstration on it, and stops its nodes."""
+    devnet = Devnet(create(folder, len(MEMBERS), name="water of Net3"))
+    try:
+        with _progress(quiet) as progress:
+            return asyncio.run(run(devnet, steps, progress))
+    finally:
+        devnet.down()
+
+
+def _progress(quiet: bool) -> Progress:
+    return Progress(
+        SpinnerColumn(finished_text="[green]✓[/]"),
+        TextColumn("{task.description}"),
+        BarColumn(bar_width=16),
+        MofNCompleteColumn(),
+        Elapsed(),
+        console=Console(stderr=True),
+        disable=quiet,
+    )

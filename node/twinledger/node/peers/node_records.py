@@ -15,10 +15,10 @@ from functools import lru_cache
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials.certificates import check as check_certificate
 from twinledger.credentials.certificates import fingerprint, to_pem
 from twinledger.credentials.channels import Credential
 from twinledger.credentials.profile import Profile
-from twinledger.credentials.transport_certificates import check as check_certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 

@@ -10,8 +10,8 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from twinledger.consensus import NodeId
+from twinledger.credentials.certificates import private_key, public_key
 from twinledger.credentials.channels import Credential
-from twinledger.credentials.transport_certificates import private_key, public_key
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import owner_of
 from twinledger.node.peers.node_records import NodeRecords

@@ -7,15 +7,15 @@ import pytest
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.nodes import Node, NodeCertificate
+from twinledger.credentials.certificates import check
 from twinledger.credentials.node_keys import (
-    HeldTransports,
     NodeKeys,
     add_transport,
     forget_transports,
     public_transports,
 )
-from twinledger.credentials.transport_certificates import check
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.keys_in_use import HeldTransports
 
 NAME = "utility/utility-1"
 NODE_ID = NodeId("utility-1")

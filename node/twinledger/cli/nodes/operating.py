@@ -1,9 +1,9 @@
 """`node transfer-leadership` and `node drain`: what is asked of a node before it is stopped."""
 
 import asyncio
-import functools
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from functools import partial, wraps
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -11,12 +11,15 @@ import click
 
 from twinledger.cli.shell.connection import find_target
 from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
-from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.output import print_json, print_table
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.client import Identity, OperatedNode, connect
+from twinledger.client import Identity, OperatedNode, ShutOut, connect
 from twinledger.credentials.profile import Profile
 from twinledger.devnet.layout import DEFAULT_IDENTITY
+from twinledger.ledger import names
+from twinledger.maintenance.node_status import shut_out_by_others
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 Result = TypeVar("Result")
@@ -47,17 +50,9 @@ class Operated:
         return asyncio.run(connected())
 
 
-def operated_options(command: Command) -> Callable[..., Any]:
-    """`--node` and who asks; the command gets `operated`."""
-    return _operated_options(command, required=True)
+def _operated_options(command: Command, *, required: bool = True) -> Callable[..., Any]:
+    """Adds `--node` and the caller's options; the command gets `operated`, or None without it."""
 
-
-def maybe_operated_options(command: Command) -> Callable[..., Any]:
-    """The same for a command that also works without the node; `operated` is None without it."""
-    return _operated_options(command, required=False)
-
-
-def _operated_options(command: Command, *, required: bool) -> Callable[..., Any]:
     @click.option(
         "--node", "name", metavar="NODE", required=required, help="Its id or client address."
     )
@@ -73,7 +68,7 @@ def _operated_options(command: Command, *, required: bool) -> Callable[..., Any]
         metavar="SECONDS",
         help="How long to try.",
     )
-    @functools.wraps(command)
+    @wraps(command)
     def with_operated(
         *args: Any,
         name: str | None,
@@ -114,7 +109,7 @@ twinledger node transfer-leadership --node sensors-1 --call --profile operator.t
 @click.option("--to", metavar="NODE_ID", help="Who shall lead. [default: who is furthest]")
 @click.option("--call", is_flag=True, help="Of a node that follows: call for another leader.")
 @json_option
-@operated_options
+@_operated_options
 def transfer_leadership(to: str | None, call: bool, as_json: bool, operated: Operated) -> None:
     """Has the leading node hand leadership to another, and waits until that leads.
 
@@ -142,7 +137,7 @@ twinledger node drain --node utility-1 --undo --profile operator.toml
 )
 @click.option("--undo", is_flag=True, help="Take writes again instead.")
 @json_option
-@operated_options
+@_operated_options
 def drain(undo: bool, as_json: bool, operated: Operated) -> None:
     """Prepares a node for being stopped: no writes, no leadership, nothing left half done.
 
@@ -156,3 +151,66 @@ def drain(undo: bool, as_json: bool, operated: Operated) -> None:
         click.echo(f"{operated.name} takes writes.")
     else:
         click.echo(f"{operated.name} takes no writes and has ended what it began: safe to stop.")
+
+
+@click.command(
+    "shut-out",
+    cls=ExampledCommand,
+    example="""
+twinledger node shut-out regulator --node utility-1 --devnet D
+twinledger node shut-out regulator --config node/node.toml
+twinledger node shut-out regulator --undo --node utility-1 --profile operator.toml
+""",
+)
+@click.argument("member")
+@click.option("--undo", is_flag=True, help="Hear and call its nodes again instead.")
+@click.option("--config", type=FILE, help="The node's node.toml: on its machine, also when down.")
+@json_option
+@partial(_operated_options, required=False)
+def shut_out(
+    member: str, undo: bool, config: Path | None, as_json: bool, operated: Operated | None
+) -> None:
+    """Has one node neither hear nor call the nodes of a member, at once and without the ledger.
+
+    For when a member's node keeps the others from ordering: each of them shuts it out, and then
+    they vote to remove it (docs/operations/hostile-member.md). It lasts over restarts, until --undo
+    or until the ledger has removed the member. The member's clients are served as before.
+
+    An admin or operator of the node's own member may ask; the answer says whom the other nodes shut
+    out, as each of them says. With --config nobody is asked: a node that runs follows within a
+    second, one that is down when it starts.
+    """
+    others = dict[str, Sequence[str] | None]()
+    if operated is not None and config is None:
+        node = operated.name
+        done = operated.run(lambda n: n.hear_again(member) if undo else n.shut_out(member))
+        others = asyncio.run(shut_out_by_others(node, operated.trusted, operated.identity))
+    elif config is not None and operated is None:
+        node, done = _write(config, names.member(member), undo=undo)
+    else:
+        raise click.UsageError("name the node by --config or by --node")
+    if as_json:
+        fields = {"shut_out": done.members, "warnings": done.warnings, "others": others}
+        print_json({"node": node, **fields})
+        return
+    click.echo(f"{node} shuts out: {_listed(done.members)}.")
+    for warning in done.warnings:
+        click.echo(f"Warning: {warning}")
+    if others:
+        click.echo()
+        print_table(("OTHER NODE", "SHUTS OUT"), [(n, _listed(m)) for n, m in others.items()])
+
+
+def _listed(members: Sequence[str] | None) -> str:
+    return "(no answer)" if members is None else ", ".join(members) or "nobody"
+
+
+def _write(config: Path, member: str, *, undo: bool) -> tuple[str, ShutOut]:
+    """Change the file that the node follows."""
+    from twinledger.node.configuration import load
+    from twinledger.node.monitoring.shutting_out import change
+
+    settings = load(config)
+    with storage_errors():
+        members = change(settings.node.data_dir, member, undo=undo)
+    return settings.node.id, ShutOut(tuple(sorted(members)), ())

@@ -1,0 +1,71 @@
+"""Checks, before a member is voted out, that the remaining nodes can certify the removal."""
+
+import asyncio
+import time
+from contextlib import suppress
+from typing import Final
+
+from twinledger.client import Ledger, NodeStatus, OperatedNode
+from twinledger.consensus import NodeId
+from twinledger.consortium.changes import (
+    RemoveMember,
+)
+from twinledger.consortium.plan import Plan
+from twinledger.ledger.errors import Code, LedgerError
+
+_ANSWER_SECONDS: Final = 10.0
+"""A node that is up may be away for a moment."""
+_STATUS_SECONDS: Final = 2.0
+_POLL_SECONDS: Final = 0.2
+
+
+async def answering_nodes(ledger: Ledger) -> frozenset[NodeId]:
+    """The nodes that are up, as one of them sees it."""
+    return _answering(await ledger.status())
+
+
+def _answering(status: NodeStatus) -> frozenset[NodeId]:
+    connected = [peer.node_id for peer in status.peers if peer.connected]
+    return frozenset(map(NodeId, (status.node_id, *connected)))
+
+
+async def check_removal(ledger: Ledger, planned: Plan) -> None:
+    """Refuses a removal that too few nodes could certify now.
+
+    Any other change is certified once lost nodes are replaced. But nobody can replace the node of a
+    member that is gone, so nothing might ever be certified again. A node that stays is asked, the
+    own member's if it answers: another could say that nobody does, or that all do.
+
+    Raises:
+        LedgerError: QUORUM_IMPOSSIBLE.
+    """
+    if not isinstance(planned.change, RemoveMember):
+        return
+    deadline = time.monotonic() + _ANSWER_SECONDS
+    node, began = await _who_stays(ledger, planned)
+    while True:
+        status = await node.status()
+        able, needed = planned.certifying(_answering(status))
+        certified = status.certified_height or 0
+        if able >= needed and certified >= began.applied_height:
+            return
+        if time.monotonic() > deadline:
+            detail = f"{needed} other nodes must certify the removal, and {able} answer now"
+            staying = [node.node_id for _, node in planned.after.nodes]
+            if silent := [each for each in staying if each not in _answering(status)]:
+                command = f"twinledger consortium replace-node {silent[0]} join.json"
+                detail += f"; first start {silent[0]}, or have its member replace it: `{command}`"
+            if able >= needed:
+                detail = f"height {certified + 1} waits to be certified, perhaps by whom it removes"
+            raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)
+        await asyncio.sleep(_POLL_SECONDS)
+
+
+async def _who_stays(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, NodeStatus]:
+    """The first node that answers of those that stay, the own member's before others; its state."""
+    own = ledger.identity.member if ledger.identity else ""
+    for _, record in sorted(planned.after.nodes, key=lambda each: each[0] != own):
+        with suppress(LedgerError):
+            node = ledger.node(record.node_id)
+            return node, await node.status(timeout_seconds=_STATUS_SECONDS)
+    raise LedgerError(Code.QUORUM_IMPOSSIBLE, "no node answers of those that would stay")
