@@ -1,24 +1,28 @@
-"""The simulated world: a whole cluster with its disks, network, clocks, clients and enemies.
+"""Deterministic simulation of a whole cluster: disks, network, clocks, clients and faults.
 
-It drives the pure core of `twinledger.consensus` through years of faults in minutes, and checks
-after every event what must always hold. One seed is one world, the same on every run. It never
-reads a real clock, opens a file or socket, or starts a thread or an event loop; and it never
-forgives: what a core does wrong is raised, not counted.
+It drives the pure core of `twinledger.consensus` through years of faults in minutes, and checks the
+invariants after every event. A seed determines a *world* (one simulated run) completely. The
+simulation never reads a real clock, opens a file or socket, or starts a thread or an event loop.
+Every mistake of a core is raised, not counted.
 
 Fault model: crash-stop nodes with crash-recovery disks. Nodes lose power between any two steps, are
-paused, restart fast or late, and tick at half to twice the pace; messages are lost, delayed,
-doubled and reordered, links are cut in any shape and direction; disks forget what was not synced,
-tear their last write, fail a sync, fill up, flip bits and lose files, but never the same entry on a
-quorum. A node that lost what it acknowledged never comes back under its id.
-Nobody lies, unless the knobs want one liar: then its lies are all that wire and signatures allow.
+paused, restart quickly or late, and tick at half to twice the normal rate. Messages are lost,
+delayed, duplicated and reordered; links are cut in any shape and direction. Disks lose unsynced
+writes, tear their last write, fail a sync, fill up, flip bits and lose files, but never lose the
+same entry on a quorum. A node that lost acknowledged data never comes back under its id. All nodes
+are honest, unless the knobs ask for one Byzantine node, the *liar*, which sends anything that the
+wire format and the signatures allow.
 
-Read in this order: knobs (what differs), chance, agenda and trace (luck, time and what happened),
-journal, disk, machine, process (one node), scene (what all share), network, replica (what drives a
-core), desk, clients, history, linearizability (the users), depot (snapshots), governance and
-governor (membership), observer, electorate and promises (what must hold), broken, lifecycle,
-replacement (power and new machines), nemesis, partitions, ambush (the enemies), liar and
-allegiance (one member that lies, and whom the others may follow), rest (the end),
-world (all of it), runner (the face).
+Read in this order:
+
+- basics: knobs, randomness, scheduler, trace, errors
+- one node: journal, disk, machine, process
+- running nodes: context, network, replica, snapshots, lifecycle
+- clients: requests, clients, history, linearizability
+- membership: governance, membership_workload, replacement
+- invariants: observer, membership_checks, durability_checks, convergence
+- faults: nemesis, partitions, targeted_faults, liar, liar_checks
+- the whole: world, runner (the entry point)
 """
 
 from twinledger.simulation.broken import InvariantBroken

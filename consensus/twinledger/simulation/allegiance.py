@@ -1,10 +1,10 @@
-"""Whom honest nodes may follow, and into which terms, while one of them lies.
+"""The invariants of terms and leaders, checked while one node lies.
 
-    terms      an honest node enters only a term that a quorum let somebody campaign in
-    leaders    an honest node follows only whom a quorum voted for in that term
+    terms      an honest node enters only a term for which a quorum granted pre-votes
+    leaders    an honest node follows only a node that a quorum voted for in that term
 
-A quorum has one liar in it at most. What was signed counts once it has reached the candidate: only
-then can that one show it.
+A quorum contains at most one liar. A signature counts once it has reached the candidate, because
+only then can the candidate present it.
 """
 
 from collections.abc import Callable
@@ -19,12 +19,12 @@ _Signed = dict[tuple[int, NodeId], set[NodeId]]
 
 
 class Allegiance:
-    """Hands messages on, and checks after each what its recipient goes by."""
+    """Delivers messages, and checks the recipient's term and leader after each."""
 
     __slots__ = ("_agreed", "_consents", "_deliver", "_liar", "_processes", "_quorum", "_votes")
 
     def __init__(self, scene: Scene, liar: Liar, deliver: Callable[[Message], None]) -> None:
-        """`deliver` hands a message to the core it is for."""
+        """Wraps `deliver`, which hands a message to its recipient's core."""
         self._processes = scene.processes
         self._liar = liar
         self._deliver = deliver
@@ -32,10 +32,10 @@ class Allegiance:
         self._consents: _Signed = {}
         self._votes: _Signed = {}
         self._agreed = {0}
-        """The terms that a quorum let somebody campaign in."""
+        """The terms for which a quorum granted pre-votes."""
 
     def deliver(self, message: Message) -> None:
-        """Hand on one message. The liar's own core never hears that it should campaign."""
+        """Delivers one message. TimeoutNow is withheld from the liar's honest core."""
         process = self._processes[message.recipient]
         if isinstance(message, PreVoteResponse) and message.granted:
             if self._sign(self._consents, message):
@@ -51,7 +51,7 @@ class Allegiance:
             self._deliver(message)
 
     def _sign(self, signed: _Signed, answer: PreVoteResponse | VoteResponse) -> bool:
-        """Note who signed for whom. Return whether it is a quorum by now."""
+        """Records a signature and returns whether the candidate now has a quorum."""
         everybody = {answer.recipient, self._liar.node}
         signers = signed.setdefault((answer.term, answer.recipient), everybody)
         signers.add(answer.sender)

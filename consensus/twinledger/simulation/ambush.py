@@ -1,8 +1,8 @@
-"""The ambush: faults that wait for the moment in which they hurt most.
+"""Targeted faults, injected at the moments when they hurt most.
 
-Millions of random faults miss a vote that was not saved, because the crash must fall between the
-vote and the next one of the same term. So this nemesis watches every message leave and strikes
-then.
+Millions of random faults miss a vote that was not saved, because the crash must fall between that
+vote and the next one of the same term. So this nemesis watches every message that is sent and
+injects its faults in response.
 """
 
 from collections.abc import Callable
@@ -16,7 +16,7 @@ from twinledger.simulation.scene import Scene
 
 
 class Ambush:
-    """Strikes because of what it sees."""
+    """Injects faults in response to the messages that nodes send."""
 
     __slots__ = (
         "_agenda",
@@ -33,7 +33,7 @@ class Ambush:
     )
 
     def __init__(self, scene: Scene, lifecycle: Lifecycle, nemesis: Nemesis) -> None:
-        """Lie in wait for what the knobs name."""
+        """Enables the targeted faults that the knobs name."""
         self._agenda = scene.agenda
         self._random = scene.random("ambush")
         self._chance = scene.knobs.ambush_chance
@@ -46,14 +46,14 @@ class Ambush:
             VoteRequest: self._rival,
             VoteResponse: self._votes,
         }
-        """What to do when a message of some class has left a node."""
+        """The hook to call after a node has sent a message of each class."""
         self._processes = scene.processes
         self._campaigned = 0
         self._led = 0
         self._commits = 0
 
     def stop(self) -> None:
-        """Go home."""
+        """Stops injecting faults."""
         self.strikes.clear()
 
     def _votes(self, process: Process, message: VoteResponse) -> None:
@@ -77,7 +77,7 @@ class Ambush:
             self._crash("crash-between-sends", process, rarer=20)
 
     def _rival(self, process: Process, message: VoteRequest) -> None:
-        """Let somebody else's clock jump, so that two campaign in one term."""
+        """Makes another node's clock jump, so that two nodes campaign in one term."""
         if "rival-candidate" not in self._plans or message.term <= self._campaigned:
             return
         self._campaigned = message.term
@@ -87,6 +87,6 @@ class Ambush:
                 self._agenda.after(1, self._nemesis.call_to_campaign, self._random.choice(others))
 
     def _crash(self, plan: str, process: Process, *, rarer: int = 1, briefly: bool = False) -> None:
-        """Crash a node that is up, maybe. What left has left; the next message has not."""
+        """Crashes a running node with some probability, between two of its sends."""
         if plan in self._plans and process.up and self._random.random() * rarer < self._chance:
             self._lifecycle.crash(process, plan, briefly=briefly)

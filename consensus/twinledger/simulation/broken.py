@@ -1,19 +1,19 @@
-"""How a world ends that is not sound."""
+"""The error with which a simulation fails."""
 
 
 class InvariantBroken(Exception):  # noqa: N818 - named as the thing it reports
-    """Something that must hold in every world did not.
+    """An invariant that must hold in every world was violated.
 
-    `story` is what a person needs to find out why: seed, knobs and the last events.
+    `report` contains what is needed to debug it: the seed, the knobs and the last events.
     """
 
     def __init__(self, name: str, detail: str) -> None:
-        """`name` is the invariant's, always the same words; `detail` says who and where."""
+        """Takes the invariant's fixed `name` and a `detail` that says which node broke it where."""
         super().__init__(f"{name}: {detail}")
         self.name = name
         self.detail = detail
         self.story = ""
 
     def __str__(self) -> str:
-        """Return the whole story, so that any test runner prints it."""
+        """Returns the full report, so that any test runner prints it."""
         return f"{self.name}: {self.detail}\n{self.story}".rstrip()

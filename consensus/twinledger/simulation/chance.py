@@ -1,4 +1,4 @@
-"""Random sources: one for each part of the world, so that a draw in one never shifts another."""
+"""Random sources: one per component, so that a draw in one never shifts the draws of another."""
 
 from collections.abc import Sequence
 from random import Random
@@ -8,20 +8,20 @@ Value = TypeVar("Value")
 
 
 def source(seed: int, part: str) -> Random:
-    """Return the part's own source. Text seeds are hashed with SHA-512, on every platform alike."""
+    """Returns a component's source. Text seeds are hashed with SHA-512 on every platform."""
     return Random(f"{seed}/{part}")  # noqa: S311 - replayable by design, guards no secret
 
 
 def happens(random: Random, chance: float) -> bool:
-    """Draw whether something of this chance happens."""
+    """Returns True with the given probability."""
     return random.random() < chance
 
 
 def log_uniform(random: Random, low: float, high: float) -> float:
-    """Draw so that every order of magnitude between the bounds is equally likely."""
+    """Draws so that every order of magnitude between the bounds is equally likely."""
     return float(low * (high / low) ** random.random())
 
 
 def sometimes(random: Random, values: Sequence[Value], usual: Value, share: float) -> Value:
-    """Draw from `values` with probability `share`, otherwise return the usual one."""
+    """Draws from `values` with probability `share`, and otherwise returns `usual`."""
     return random.choice(values) if happens(random, share) else usual

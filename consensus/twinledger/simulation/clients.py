@@ -1,9 +1,9 @@
-"""Clients: each wants one thing at a time, asks until it is answered, and never gives up an id.
+"""Closed-loop clients: each has one operation at a time and retries it under the same id.
 
-They talk to nodes over a network of their own that delays and loses. A client that was refused asks
-the node it was pointed to; one that waits in vain asks somebody else. In the mended world it waits
-longer each time: every asking is one more entry, and a log whose window is one entry could grow
-faster than it is carried, for ever.
+They reach the nodes over a separate network that delays and loses messages. A refused client
+retries at the node it was pointed to; one that times out tries a random node. In the liveness phase
+its timeout grows with each retry: every retry adds an entry, and a log with a window of one entry
+could otherwise grow faster than it is replicated, for ever.
 """
 
 from collections.abc import Callable
@@ -21,7 +21,7 @@ _LOSS = 0.02
 
 @dataclass(slots=True)
 class Client:
-    """One closed loop."""
+    """The state of one client."""
 
     number: int
     target: NodeId
@@ -29,14 +29,14 @@ class Client:
     sequence: int = 0
     attempt: int = 0
     in_vain: int = 0
-    """How often it waited in vain in the mended world."""
+    """How often it timed out in the liveness phase."""
 
 
 class Clients:
     """All clients."""
 
     def __init__(self, scene: Scene, history: History, request: Request) -> None:
-        """`request` hands a wish to a node, if that runs."""
+        """Starts the clients. `request` hands an operation to a node, if that node is running."""
         self._agenda = scene.agenda
         self._random = scene.random("clients")
         self._knobs = scene.knobs
@@ -53,15 +53,15 @@ class Clients:
 
     @property
     def idle(self) -> bool:
-        """Whether nobody waits for an answer."""
+        """Whether no client is waiting for an answer."""
         return all(client.operation is None for client in self._clients)
 
     def stop(self) -> None:
-        """Begin nothing new."""
+        """Begins no further operations."""
         self._stopped = True
 
     def reply(self, name: OperationId, answer: Answer, hint: NodeId | None) -> None:
-        """Send a node's answer on its way."""
+        """Sends a node's answer to its client."""
         if not self._stopped and self._random.random() < _LOSS:
             return
         self._agenda.after(self._delay(), self._answered, (name, answer, hint))
@@ -100,11 +100,11 @@ class Clients:
         patience_us = self._knobs.patience_us * (1 + client.in_vain)
         self._agenda.after(patience_us, self._give_up, (client, client.attempt))
 
-    def _arrive(self, asked: tuple[NodeId, Operation, int]) -> None:
-        self._request(*asked)
+    def _arrive(self, request: tuple[NodeId, Operation, int]) -> None:
+        self._request(*request)
 
     def _give_up(self, waited: tuple[Client, int]) -> None:
-        """Ask another node, unless an answer came or another attempt began."""
+        """Retries at a random node, unless an answer came or another attempt began."""
         client, attempt = waited
         if client.operation is not None and client.attempt == attempt:
             client.target = self._random.choice(self._nodes)

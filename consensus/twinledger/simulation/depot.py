@@ -1,8 +1,8 @@
-"""Snapshots: made when the log grows long, fetched in chunks, verified, installed.
+"""The driver's side of snapshots: creating, fetching, verifying and installing them.
 
-The driver's side of what the core only names. A snapshot's data is the hash its state must have;
-the state itself is fetched chunk by chunk from any node that still holds it, goes on after a crash
-where it stopped, and is refused if it does not hash to what was offered.
+A snapshot's `data` is the hash of its state. The state itself is fetched in chunks from any node
+that still holds it. A fetch resumes after a crash, and the state is refused if it does not match
+the offered hash.
 """
 
 from collections.abc import Callable
@@ -20,11 +20,11 @@ _STATE_HASH = Struct(">q")
 _BAD_CHUNKS = 0.05
 
 Fetch = tuple[Process, int, SnapshotToInstall]
-"""Who, in which life, what."""
+"""The fetching node, its incarnation, and the offer."""
 
 
 class Depot:
-    """Makes, carries and installs snapshots for every node."""
+    """Creates, transfers and installs snapshots for all nodes."""
 
     __slots__ = (
         "_agenda",
@@ -40,7 +40,7 @@ class Depot:
     )
 
     def __init__(self, scene: Scene, network: Network, observer: Observer) -> None:
-        """Nobody has a snapshot yet."""
+        """Starts with no snapshots."""
         self._agenda = scene.agenda
         self._random = scene.random("depot")
         self._knobs = scene.knobs
@@ -51,12 +51,12 @@ class Depot:
         self._faults = scene.faults
         self.healed = False
         self.settle: Callable[[Process, Raft], None]
-        """Does what a core wants done after it was told something."""
+        """Processes a core's pending work after a call to it."""
 
-    # Making.
+    # Creating.
 
     def compact(self, process: Process) -> None:
-        """Take a snapshot of the durable state, if the log below it has grown long enough."""
+        """Takes a snapshot of the durable state and compacts the log, if that is long enough."""
         journal, machine = process.disk.journal, process.machine
         limit = self._knobs.compaction_entries
         if not limit or machine.durable - journal.base < limit:
@@ -77,7 +77,7 @@ class Depot:
     # Fetching.
 
     def fetch(self, process: Process, offer: SnapshotToInstall) -> None:
-        """Begin to fetch what was offered."""
+        """Begins to fetch an offered snapshot."""
         self._later((process, process.life, offer))
 
     def _later(self, fetch: Fetch) -> None:
@@ -87,7 +87,7 @@ class Depot:
         self._agenda.after(1 + delay, self._chunk, fetch)
 
     def _chunk(self, fetch: Fetch) -> None:
-        """Take the next chunk; give up if nobody in reach has it."""
+        """Fetches the next chunk, or gives up if no reachable node has it."""
         process, life, offer = fetch
         raft = process.raft
         if process.life != life or raft is None or raft.pending_snapshot != offer.snapshot:
@@ -106,7 +106,7 @@ class Depot:
             self._finish(fetch, raft, source)
 
     def _holder(self, process: Process, offer: SnapshotToInstall) -> Machine | None:
-        """Return the state as some node in reach holds it, the sender first."""
+        """Returns the snapshot's state from a reachable node, preferring the offer's sender."""
         others = [self._processes[offer.sender], *self._processes.values()]
         for other in others:
             reachable = other.up and (other.id, process.id) not in self._network.cut
@@ -124,7 +124,7 @@ class Depot:
     def _finish(self, fetch: Fetch, raft: Raft, source: Machine) -> None:
         process, _, offer = fetch
         if process.unreported or process.applying:
-            # What was written or applied below the snapshot would end above it.
+            # Outstanding writes and pages below the snapshot would finish after its installation.
             self._later(fetch)
             return
         state_hash = source.state_hash
@@ -137,7 +137,7 @@ class Depot:
         self._install(process, raft, offer.snapshot, source)
 
     def _install(self, process: Process, raft: Raft, snapshot: Snapshot, source: Machine) -> None:
-        """Replace log and state in one durable step, as the real store does in one batch."""
+        """Replaces log and state in one durable step, as the real store does in one batch."""
         process.drop_chunks()
         process.disk.install(snapshot)
         process.machine.become(source)

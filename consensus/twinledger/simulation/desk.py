@@ -1,7 +1,7 @@
-"""Where a node takes clients' wishes and answers them.
+"""The nodes' handling of client requests.
 
-A write is answered once its entry is applied here, a read once its confirmed index is. A wish that
-was answered before gets the same answer again, whoever asks.
+A write is answered once its entry is applied on this node, a read once its confirmed index is. A
+repeated write gets the same answer again from any node that has applied it.
 """
 
 from collections.abc import Callable
@@ -12,25 +12,25 @@ from twinledger.simulation.machine import Action, Operation, OperationId, Outcom
 from twinledger.simulation.process import Process
 
 Answer = Outcome | None
-"""None: refused, ask elsewhere."""
+"""None means refused: retry elsewhere."""
 Reply = Callable[[OperationId, Answer, NodeId | None], None]
-"""The last is a hint: who leads, as far as the node knows."""
+"""The last argument is a hint: the leader, as far as the node knows."""
 
 _CONTEXT = Struct(">QIB")
 
 
 class Desk:
-    """The client side of every node."""
+    """Handles client requests for all nodes."""
 
     __slots__ = ("_padding", "_reply")
 
     def __init__(self, reply: Reply, padding: int) -> None:
-        """`padding` makes payloads larger, in bytes."""
+        """Takes the reply callback and the number of `padding` bytes to add to each payload."""
         self._reply = reply
         self._padding = padding
 
     def ask(self, process: Process, raft: Raft, operation: Operation, attempt: int) -> None:
-        """Take a wish. `attempt` tells one asking of the same wish from the next."""
+        """Handles a request. `attempt` distinguishes the retries of one operation."""
         done = process.machine.effects.get(operation.id)
         if done is not None:
             self._reply(operation.id, done, None)
@@ -49,7 +49,7 @@ class Desk:
             self._reply(operation.id, None, None)
 
     def applied(self, process: Process, entry: Entry, outcome: Outcome | None) -> None:
-        """Answer the write that just took effect."""
+        """Answers the write that just took effect."""
         if outcome is None:
             return
         name = operation_named(entry.payload)
@@ -58,7 +58,7 @@ class Desk:
             self._reply(name, outcome, None)
 
     def reads(self, process: Process, ready: Ready) -> None:
-        """Serve the reads that may be served now; send back those that were given up."""
+        """Serves the reads that are ready, and refuses those that were aborted."""
         waiting = process.waiting
         for state in ready.reads:
             operation = waiting.reads.pop(state.context)
@@ -68,7 +68,7 @@ class Desk:
         self.caught_up(process)
 
     def caught_up(self, process: Process) -> None:
-        """Serve the confirmed reads whose index is applied by now."""
+        """Serves the confirmed reads whose index has been applied."""
         waiting, machine = process.waiting, process.machine
         if not waiting.confirmed:
             return

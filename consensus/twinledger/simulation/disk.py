@@ -1,11 +1,10 @@
-"""A disk that can be cut: what is durable, what is only written, and what a crash leaves of it.
+"""A simulated disk: durable data, unsynced writes, and what a crash leaves of them.
 
-Fault model. A write is one atomic, checksummed record. Synced records survive everything but
-damage. Of the records written since the last sync a power cut keeps a random prefix and may tear
-the one after it; a failed sync keeps any subset. At open, recovery takes records up to the first
-that is not whole, so that nothing after a hole is believed. A marker in a second file holds what
-was last synced, and how many writes were: a store that shows less than its marker has lost what it
-acknowledged.
+Fault model: a write is one atomic, checksummed record. Synced records survive everything but
+corruption. Of the records written since the last sync, a power cut keeps a random prefix and may
+tear the next one; a failed sync keeps any subset. Recovery accepts records up to the first that is
+incomplete, so nothing after a hole is trusted. A marker in a second file holds the last synced
+entry and the number of synced writes: a store that is behind its marker has lost acknowledged data.
 """
 
 from random import Random
@@ -17,7 +16,7 @@ from twinledger.simulation.journal import Journal
 
 
 class StoreDamagedError(Exception):
-    """The store shows less than it acknowledged, or something else: its node must not vote."""
+    """The store lost or altered acknowledged data: its node must not vote."""
 
 
 class DiskFullError(Exception):
@@ -25,12 +24,12 @@ class DiskFullError(Exception):
 
 
 class Mark(NamedTuple):
-    """What the store must at least hold, kept in a file beside it."""
+    """The minimum that the store must hold, kept in a separate file."""
 
     last: int
     hash: bytes
     writes: int
-    """How many synced writes it had seen: a vote is a write that leaves no entry behind."""
+    """The number of synced writes. It detects a lost vote, which leaves no entry behind."""
 
 
 class Disk:
@@ -51,15 +50,15 @@ class Disk:
     )
 
     def __init__(self) -> None:
-        """Start as `node init` leaves it."""
+        """Starts in the state that `node init` leaves."""
         self.hard_state = HardState(Term(0), None)
         self.commit = Index(0)
         self.journal = Journal()
-        """What is durable."""
+        """The durable log."""
         self.written = Journal()
-        """What is durable and what is only written."""
+        """The log including unsynced writes."""
         self.lost = False
-        """Whether it was found, by whomever, that acknowledged data is gone. For ever."""
+        """Whether a loss of acknowledged data was ever detected. Never reset."""
         self.full = False
         self.sync_fails = False
         self._pending: list[Persist] = []
@@ -69,7 +68,7 @@ class Disk:
         self._marker = Mark(0, self.journal.base_hash, 0)
 
     def write(self, persist: Persist) -> None:
-        """Write a record, not durably.
+        """Writes a record without syncing it.
 
         Raises:
             DiskFullError: nothing was written.
@@ -80,7 +79,7 @@ class Disk:
         _change(self.written, persist)
 
     def sync(self, sequence: int) -> None:
-        """Make every record up to this sequence durable."""
+        """Makes every record up to this sequence number durable."""
         count = 0
         for persist in self._pending:
             if persist.sequence > sequence:
@@ -91,44 +90,44 @@ class Disk:
         self._mark()
 
     def cut(self, random: Random, torn: float) -> None:
-        """Lose power: a prefix of the unsynced records stays, the next may be torn."""
-        kept = random.randint(0, len(self._pending))
-        self._tail = [(persist, True) for persist in self._pending[:kept]]
-        if kept < len(self._pending) and happens(random, torn):
-            self._tail.append((self._pending[kept], False))
+        """Cuts the power: a prefix of the unsynced records survives, and the next may be torn."""
+        surviving = random.randint(0, len(self._pending))
+        self._tail = [(persist, True) for persist in self._pending[:surviving]]
+        if surviving < len(self._pending) and happens(random, torn):
+            self._tail.append((self._pending[surviving], False))
         self._pending.clear()
 
     def fail(self, random: Random) -> None:
-        """Fail a sync: the kernel drops what it likes, and a retry would claim success."""
+        """Fails a sync: the kernel drops any of the records, and a retry would report success."""
         self._tail = [(persist, happens(random, 0.5)) for persist in self._pending]
         self._pending.clear()
 
     def flip(self, index: int) -> None:
-        """Flip a bit of a durable entry."""
+        """Flips a bit of a durable entry."""
         self.journal.damaged.add(index)
 
     def lose(self) -> None:
-        """Lose the store's files, but not the marker."""
+        """Loses the store's files, but not the marker."""
         self.put_back(Disk())
 
     def image(self) -> "Disk":
-        """Return a copy of the store as it is."""
+        """Returns a copy of the store as it is."""
         copy = Disk()
         copy.put_back(self)
         return copy
 
     def put_back(self, other: "Disk") -> None:
-        """Have the store's files replaced by another's, but not the marker."""
+        """Replaces the store's files with those of another disk, but keeps the marker."""
         self.journal = Journal()
         self.journal.become(other.journal)
         self.hard_state, self.commit = other.hard_state, other.commit
         self.writes = other.writes
 
     def recover(self) -> None:
-        """Open the store after a crash.
+        """Opens the store after a crash.
 
         Raises:
-            StoreDamagedError: something that was acknowledged is gone or altered.
+            StoreDamagedError: acknowledged data is missing or altered.
         """
         self.lost |= self.ill
         self._check_acknowledged()
@@ -145,13 +144,13 @@ class Disk:
         self._marker = Mark(last, self.journal.hash(last), self.writes)
 
     def compact(self, index: int, snapshot: Snapshot) -> None:
-        """Keep a snapshot durably, then forget the log up to `index`, which it covers."""
+        """Stores a snapshot durably, then drops the log up to `index`, which it covers."""
         for journal in (self.journal, self.written):
             journal.compact(index)
             journal.newest_snapshot = snapshot
 
     def install(self, snapshot: Snapshot) -> None:
-        """Replace the log by a snapshot, durably."""
+        """Replaces the log with a snapshot, durably."""
         for journal in (self.journal, self.written):
             journal.restart_at(snapshot)
         self._pending.clear()
@@ -160,7 +159,7 @@ class Disk:
 
     @property
     def ill(self) -> bool:
-        """Whether the store no longer shows everything it acknowledged, found out or not."""
+        """Whether the store has lost acknowledged data, detected or not."""
         mark = self._marker
         whole = self.journal.holds(mark.last, mark.hash) and self.writes >= mark.writes
         return bool(self.journal.damaged) or not whole

@@ -1,13 +1,12 @@
-"""Who may decide: every node's configuration as it stands in its own log, and its lawful steps.
+"""The invariants of membership, checked against the configurations in each node's own log.
 
-Kept apart from the core's own opinion, so that a core that counts by the wrong configuration is
-found.
+The configurations are tracked independently of the core, so that a core that counts by the wrong
+one is caught.
 
-    membership rules     one pending change; none before the leader committed in its own term; at
-    most
-                         one voter differs, or the step is joint; removed ids stay out
-    warrants             never decrease, are committed first, and are stored with the entry
-    electoral roll       a leader was voted for by a majority of each half of its configuration
+    membership rules   one pending change; none before the leader committed in its own term;
+                       at most one voter differs, or the step is joint; removed ids stay out
+    warrants           never decrease, are committed first, and are stored with the entry
+    electoral roll     a leader was voted for by a majority of each half of its configuration
 """
 
 from twinledger.consensus import Configuration, Entry, NodeId, Persist, Raft
@@ -21,22 +20,22 @@ Places = list[tuple[int, Configuration]]
 
 
 class Electorate:
-    """The configurations in every node's log, by index."""
+    """Tracks the configurations in every node's log, by index, and checks each change."""
 
     __slots__ = ("_known", "_places", "_promises")
 
     def __init__(self, promises: Promises) -> None:
-        """`promises` knows every vote that ever left its voter."""
+        """Takes the checker that records every vote that was sent."""
         self._promises = promises
         self._known: set[bytes] = set()
         self._places: dict[NodeId, Places] = {}
 
     def in_force(self, process: Process) -> Configuration:
-        """Return the newest configuration in this node's log."""
+        """Returns the newest configuration in this node's log."""
         return self._places[process.id][-1][1]
 
     def came_up(self, process: Process) -> None:
-        """Read a node's log anew."""
+        """Reads the configurations from the log of a node that has just started."""
         machine, journal = process.machine, process.disk.journal
         places: Places = [(machine.applied, machine.configuration)]
         for index in range(machine.applied + 1, journal.last_index() + 1):
@@ -46,7 +45,7 @@ class Electorate:
         self._places[process.id] = places
 
     def wrote(self, process: Process, raft: Raft, persist: Persist) -> None:
-        """Follow what a node wants written; check what is new to the world."""
+        """Tracks the configurations in a persist, and checks those that no node wrote before."""
         places = self._places[process.id]
         if persist.truncate_from is not None:
             while places[-1][0] >= persist.truncate_from:
@@ -68,11 +67,11 @@ class Electorate:
             )
 
     def installed(self, process: Process, index: int, configuration: Configuration) -> None:
-        """Let a snapshot's configuration stand for the log."""
+        """Replaces a node's configurations with that of its installed snapshot."""
         self._places[process.id] = [(index, configuration)]
 
     def elected(self, process: Process, term: int) -> None:
-        """Check that a majority of each half voted for a new leader."""
+        """Checks that a majority of each half voted for a new leader."""
         configuration = self.in_force(process)
         for half in (configuration.voters, configuration.outgoing):
             votes = sum(
@@ -91,11 +90,11 @@ def _check_step(
     process: Process,
     raft: Raft,
     entry: Entry,
-    before: tuple[int, Configuration],
+    previous: tuple[int, Configuration],
     after: Configuration,
 ) -> None:
-    """Check a change at the moment its leader appends it."""
-    index, current = before
+    """Checks a change at the moment its leader appends it."""
+    index, current = previous
     commit = raft.commit
     if entry.term != raft.term:
         raise InvariantBroken("membership rules", f"{process.id} brings up {entry.index} late")
@@ -112,7 +111,7 @@ def _check_step(
 
 
 def _lawful(current: Configuration, after: Configuration) -> bool:
-    """Whether the two configurations' majorities overlap and the dead stay dead."""
+    """Returns whether the two configurations' majorities overlap and removed ids stay removed."""
     gone = set(current.members).difference(after.members)
     if after.removed != (*current.removed, *sorted(gone))[-MAX_REMOVED:]:
         return False

@@ -1,8 +1,8 @@
-"""Governed membership: the ledger says who the nodes are, the leader makes it so, followers judge.
+"""Governed membership: the ledger names the nodes, the leader proposes them, followers check.
 
 A GOVERN operation changes the agreed node set at its height p. The leader's driver proposes
-configurations that name p as their warrant, each a step towards that set: first newcomers learn,
-then they vote. Every node's driver judges such an entry by its own state exactly after p.
+configurations with p as their warrant, each a step towards that set: newcomers first become
+learners, then voters. Every node's driver judges such an entry by its own state exactly after p.
 """
 
 from collections.abc import Callable
@@ -24,7 +24,7 @@ Nodes = tuple[NodeId, ...]
 
 
 def name_of(number: int) -> NodeId:
-    """Return the id of the node of this number."""
+    """Returns the id of the node of this number."""
     return NodeId(f"n{number + 1}")
 
 
@@ -34,16 +34,16 @@ def _names(numbers: frozenset[int]) -> frozenset[NodeId]:
 
 
 def judge(process: Process) -> Callable[[Configuration, Configuration], Verdict]:
-    """Return a node's driver's verdict on configurations."""
+    """Returns the verdict function of a node's driver."""
 
     def verdict(_: Configuration, configuration: Configuration) -> Verdict:
         if process.machine.applied < configuration.warrant:
             return Verdict.WAIT
-        before, agreed = _sets_at(process, configuration.warrant)
-        allowed = _names(before.voters) | _names(agreed.voters) | _names(agreed.learners)
-        newcomers = set(configuration.voters) - _names(before.voters)
+        earlier, agreed = _sets_at(process, configuration.warrant)
+        allowed = _names(earlier.voters) | _names(agreed.voters) | _names(agreed.learners)
+        newcomers = set(configuration.voters) - _names(earlier.voters)
         if newcomers <= _names(agreed.voters) and set(configuration.members) <= (
-            allowed | _names(before.learners)
+            allowed | _names(earlier.learners)
         ):
             return Verdict.ACCEPT
         return Verdict.REFUSE
@@ -52,7 +52,7 @@ def judge(process: Process) -> Callable[[Configuration, Configuration], Verdict]
 
 
 def _sets_at(process: Process, warrant: int) -> tuple[NodeSet, NodeSet]:
-    """Return everyone who was agreed on before `warrant`, and what is agreed on just after it."""
+    """Returns the union of the node sets agreed before `warrant`, and the set just after it."""
     earlier = [nodes for height, nodes in process.machine.governed if height < warrant]
     now = [nodes for height, nodes in process.machine.governed if height <= warrant]
     everyone = NodeSet(
@@ -63,7 +63,7 @@ def _sets_at(process: Process, warrant: int) -> tuple[NodeSet, NodeSet]:
 
 
 def step(process: Process, raft: Raft) -> bool:
-    """Let a leader take the next step towards the agreed set. Return whether it took one."""
+    """Proposes the next step towards the agreed set, on a leader. Returns whether it did."""
     if raft.role is not Role.LEADER or not process.machine.governed:
         return False
     height, agreed = process.machine.governed[-1]
@@ -79,7 +79,6 @@ def step(process: Process, raft: Raft) -> bool:
     try:
         raft.propose_configuration(*target, Index(height))
     except ConsensusError:
-        # Not now: an earlier step, the catching up or the election is not finished. A later tick
-        # tries again.
+        # An earlier step, a catch-up or the election is not finished. A later tick tries again.
         return False
     return True

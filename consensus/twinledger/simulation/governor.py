@@ -1,4 +1,4 @@
-"""What a consortium might decide about its nodes: random, but never beyond what it can bear."""
+"""Random membership decisions of a consortium, limited to those that it can survive."""
 
 from collections.abc import Mapping
 from random import Random
@@ -23,7 +23,7 @@ _FEWEST_VOTERS: Final = 3
 
 
 class Governor:
-    """Draws one agreed node set after the other."""
+    """Generates a sequence of agreed node sets."""
 
     __slots__ = ("_named", "_processes", "_random", "_reference", "_sequence")
 
@@ -34,16 +34,16 @@ class Governor:
         processes: Mapping[NodeId, Process],
         reference: Machine,
     ) -> None:
-        """`reference` applies the true history, which says what was agreed on last."""
+        """Takes the `reference` machine, which applies the committed log and knows the last set."""
         self._random = random
         self._processes = list(processes.values())
         self._reference = reference
         self._sequence = 0
         self._named = set(range(len(processes) - knobs.spares))
-        """Everyone who was ever named: an id that was dropped must not come back."""
+        """All nodes that were ever named: a dropped id must not come back."""
 
     def next_operation(self) -> Operation | None:
-        """Return an operation that changes the agreed set; None if nothing can be changed."""
+        """Returns an operation that changes the agreed set; None if nothing can be changed."""
         governed = self._reference.governed
         agreed = governed[-1][1] if governed else self._processes[0].genesis
         wanted = self._change(agreed)
@@ -55,7 +55,7 @@ class Governor:
         return Operation(name, Action.GOVERN, GOVERNMENT, wanted.encode())
 
     def _change(self, agreed: NodeSet) -> NodeSet | None:
-        """Let some newcomers in and some members go."""
+        """Returns a set with some nodes added and some removed, or None if it is unchanged."""
         fresh = [one.number for one in self._processes if one.number not in self._named]
         joining = set(self._random.sample(fresh, min(len(fresh), self._random.randint(0, 2))))
         room = len(agreed.voters) + len(joining) - _FEWEST_VOTERS

@@ -1,8 +1,9 @@
-"""What clients saw, and the first of two checks that it is linearizable: by index witness.
+"""The clients' history, and the first of two linearizability checks: by log index.
 
-Every answer names the index it was true at. Then two rules suffice, and each costs a constant when
-an answer comes: an answer's index is not below that of any answer known when it was asked for (a
-write's is above, for it is new), and the one true history gives that value at that index.
+Every answer names the index at which it was true. Then two rules suffice, each checked in constant
+time when an answer arrives. First, its index is not below that of any answer known at its
+invocation (a write's is above, because it is new). Second, the committed log gives that value at
+that index.
 """
 
 from dataclasses import dataclass
@@ -13,12 +14,12 @@ from twinledger.simulation.machine import Action, Machine, Operation, OperationI
 
 @dataclass(slots=True)
 class Call:
-    """One operation as its client saw it. Moments are positions in the order of all moments."""
+    """One operation as its client saw it. Times count all invocations and returns."""
 
     operation: Operation
     invoked: int
     floor: int
-    """The highest index any client knew of when this was asked for."""
+    """The highest index that any client knew when this operation was invoked."""
     returned: int | None = None
     value: int = 0
 
@@ -29,7 +30,7 @@ class History:
     __slots__ = ("_by_id", "_floor", "_moment", "_reference", "calls")
 
     def __init__(self, reference: Machine) -> None:
-        """`reference` applies the one true history."""
+        """Takes the `reference` machine, which applies the committed log."""
         self.calls: list[Call] = []
         self._reference = reference
         self._by_id: dict[OperationId, Call] = {}
@@ -37,14 +38,14 @@ class History:
         self._floor = 0
 
     def invoke(self, operation: Operation) -> None:
-        """Note that a client asks for something, for the first time."""
+        """Records the first invocation of an operation."""
         self._moment += 1
         call = Call(operation, self._moment, self._floor)
         self._by_id[operation.id] = call
         self.calls.append(call)
 
     def complete(self, name: OperationId, outcome: Outcome) -> None:
-        """Note and check an answer."""
+        """Records and checks an answer."""
         call = self._by_id[name]
         self._moment += 1
         call.returned = self._moment

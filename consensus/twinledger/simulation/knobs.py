@@ -1,4 +1,4 @@
-"""Everything that differs between two worlds, drawn once per seed.
+"""The parameters of a world, drawn once per seed.
 
 Each knob is usually moderate and sometimes extreme: batches of one entry, a window of one message,
 a third of all messages lost. Bugs live in the combinations (swarm testing), so every kind of fault
@@ -37,10 +37,10 @@ FAULTS: Final = (
     "transfer",
     "govern",
 )
-"""What a nemesis does out of the blue."""
+"""The faults that the nemesis injects at random times."""
 
 _BEYOND_A_LIAR: Final = ("bit-flip", "lost-file", "govern")
-"""Faults that take a voter away for long, or change who votes."""
+"""Faults that remove a voter for long or change the voters; not combined with a liar."""
 
 AMBUSHES: Final = (
     "crash-after-vote",
@@ -51,22 +51,22 @@ AMBUSHES: Final = (
     "crash-after-commit",
     "crash-between-sends",
 )
-"""What a nemesis does because of what it sees."""
+"""The faults that are injected in response to a message."""
 
 
 class Lies(StrEnum):
-    """What one member lies about. Each includes those before it."""
+    """The extent of one member's lies. Each level includes those before it."""
 
     NOTHING = "nothing"
     CLAIMS = "claims"
-    """Of terms, of leadership, of what it wants and knows. Its log and its votes are honest."""
+    """It lies about terms, leadership and its requests, but its log and votes are honest."""
     VOTES = "votes"
     """It votes for everybody, and acknowledges what it does not hold."""
 
 
 @dataclass(frozen=True, slots=True)
 class Knobs:
-    """One world's settings. Times are virtual microseconds, chances are of one."""
+    """One world's settings. Times are virtual microseconds, probabilities are from 0 to 1."""
 
     # The cores.
     election_ticks: int
@@ -81,9 +81,9 @@ class Knobs:
     # The network.
     latency_floor_us: int
     latency_mean_us: int
-    """Of the exponential part, on top of the floor."""
+    """The mean of the exponential part, on top of the floor."""
     round_trip_ticks: int
-    """What nodes measure, when they are far from each other; 0: not worth measuring."""
+    """The round-trip time that distant nodes measure; 0 if it is negligible."""
     loss: float
     duplicates: float
     ordered_links: bool
@@ -96,13 +96,13 @@ class Knobs:
     apply_mean_us: int
     """0: applied at once."""
     flushes: float
-    """How often applied state becomes durable after a page."""
+    """The probability that the applied state becomes durable after a page."""
     compaction_entries: int
-    """How many applied entries may lie below a node's first index before it compacts; 0: never."""
+    """How many applied entries a node's log may hold before it compacts; 0: never."""
     snapshot_chunks: int
     # Membership.
     spares: int
-    """Nodes that do not vote at first and may be called in."""
+    """Nodes that do not vote at first and may be added later."""
     replaces: bool
     """Whether nodes with damaged disks come back, under new ids."""
     # The clients.
@@ -118,21 +118,21 @@ class Knobs:
     ambush_chance: float
     fault_mean_us: int
     fast_restarts: float
-    """Of all restarts; the others take up to several election timeouts."""
+    """The share of fast restarts; the others take up to several election timeouts."""
     liar: Lies
     liar_has_log: bool
-    """Whether an honest core runs beside the liar; else it is one voter less."""
+    """Whether an honest core runs beside the liar; otherwise there is one voter less."""
 
     @property
     def election_us(self) -> int:
-        """The shortest election timeout, near or far."""
+        """The minimum election timeout, adapted to the round-trip time."""
         return max(self.election_ticks, 3 * self.round_trip_ticks // 2) * TICK_US
 
     def carry_us(self, entries: int) -> int:
-        """Return what it takes to carry so many entries to one node and apply them there.
+        """Returns the time needed to replicate this many entries to one node and apply them there.
 
-        With a window of one entry, each of them waits for a whole round trip; twice as long where
-        a message also waits for those before it.
+        With a window of one entry, each entry takes a whole round trip; twice as long on ordered
+        links, where a message also waits for those before it.
         """
         size = ENTRY_OVERHEAD_BYTES + OPERATION_BYTES + self.payload_bytes
         an_append = min(self.max_append_entries, max(1, self.max_append_bytes // size))
@@ -145,12 +145,12 @@ class Knobs:
         return int(entries * (round_trip_us / a_window + self.apply_mean_us / a_page))
 
     def lines(self) -> list[str]:
-        """Return one `name=value` a knob."""
+        """Returns one `name=value` per knob."""
         return [f"{field.name}={getattr(self, field.name)}" for field in fields(self)]
 
 
 def draw_knobs(seed: int) -> Knobs:
-    """Return the knobs of a seed."""
+    """Returns the knobs of a seed."""
     random = source(seed, "knobs")
     election_ticks = random.choice((3, 4, 6, 10))
     election_us = election_ticks * TICK_US
@@ -200,15 +200,16 @@ def draw_knobs(seed: int) -> Knobs:
 
 
 def _draw_distance(seed: int, election_ticks: int) -> int:
-    """Draw how long messages take there and back; up to several election timeouts."""
+    """Draws the round-trip time in ticks, up to several election timeouts."""
     random = source(seed, "distance")
     return int(election_ticks * log_uniform(random, 0.5, 5)) if happens(random, 0.2) else 0
 
 
 def with_liar(knobs: Knobs, lies: Lies) -> Knobs:
-    """Return the knobs of the same world with a liar, who is all that its disks and roll bear."""
+    """Returns the same knobs with a liar, and without disk corruption or membership changes."""
     faults = tuple(name for name in knobs.faults if name not in _BEYOND_A_LIAR)
-    # Who acknowledges what it does not hold is told that it is committed: no core bears that.
+    # A node that acknowledges entries it lacks is told that they are committed, which no honest
+    # core survives.
     has_log = knobs.liar_has_log and lies is not Lies.VOTES
     return replace(knobs, liar=lies, liar_has_log=has_log, faults=faults, spares=0, replaces=False)
 

@@ -1,11 +1,12 @@
-"""The liar: one member that sends whatever the types of the wire allow, signed as itself.
+"""The liar: one Byzantine member that sends anything the wire format allows, signed as itself.
 
-It hears all that is sent to it, replays and recombines what was signed, consents to every
-candidate, and campaigns all the time. Its log may be honest, or not exist. When it is elected it
-leads in silence, or sends nothing but heartbeats and offers of snapshots that nobody has.
+It sees all messages sent to it, replays and recombines signatures, grants every pre-vote, and
+campaigns all the time. Its log is honest or does not exist. When elected it stays silent, or sends
+only heartbeats and offers of snapshots that nobody has.
 
-How far it goes is a knob (`Lies`). A leader that orders what it likes is met above Raft, by
-execution and cosignatures, so no entry and no commit index of it is sent in a term that it may win.
+The knob `Lies` sets how far it goes. A leader that orders arbitrary entries is handled above Raft,
+by execution and cosignatures, so the liar sends no entry and no commit index in a term that it may
+win.
 """
 
 from collections import deque
@@ -50,14 +51,14 @@ from twinledger.simulation.scene import Scene
 from twinledger.simulation.signing import SimulatedSignatures
 
 _FAR: Final = 1_000
-"""Terms further away than any world gets."""
+"""A distance in terms that no world ever covers."""
 _LARGEST: Final = 2**64 - 1
-"""What fits the wire."""
-_REIGN_ELECTIONS: Final = 8
+"""The largest number that fits the wire format."""
+_MAX_LEAD_ELECTIONS: Final = 8
 """The longest that it leads by heartbeats alone, in election timeouts.
 
 A real node's driver calls for another leader when nothing is ordered for long. That is not
-simulated: the liar stops by itself.
+simulated, so the liar stops by itself.
 """
 
 
@@ -65,7 +66,7 @@ class Liar:
     """One member that lies, beside its honest core if it has one."""
 
     def __init__(self, scene: Scene, network: Network) -> None:
-        """Begin to lie."""
+        """Schedules the first lie."""
         self._scene = scene
         self._agenda = scene.agenda
         self._random = scene.random("liar")
@@ -76,16 +77,16 @@ class Liar:
         self._votes = scene.knobs.liar is Lies.VOTES
         self._pause_us = log_uniform(self._random, TICK_US / 4, scene.knobs.election_us)
         self._campaigns = self._random.choice((0.1, 0.5, 1.0))
-        """How often it also does the next thing that a candidate would do."""
+        """The probability that a lie is followed by the next step of its campaign."""
         self._term = Term(0)
-        """The newest that an honest node is known to be in, or it campaigned in itself."""
+        """The highest term that an honest node is known to be in, or that it campaigned in."""
         self._campaigned = Term(0)
-        self._reigns_until = 0
-        self._reigns_by: QuorumProof | None = None
-        self._order = b""
+        self._leads_until = 0
+        self._leads_by: QuorumProof | None = None
+        self._transfer_signature = b""
         self._proofs: deque[QuorumProof] = deque(maxlen=20)
         self._signed: dict[tuple[Statement, Term], dict[NodeId, bytes]] = {}
-        """What was signed for it."""
+        """The pre-votes and votes that it has received."""
         self._end = (Index(0), Term(0), GENESIS_HASH)
         """The end of the newest log that was sent to it."""
         self._lies: tuple[Callable[[NodeId], Message], ...] = (
@@ -106,15 +107,15 @@ class Liar:
             self._lies += (self._vote, self._acknowledgement, self._pulse)
         self._later()
 
-    # What it hears.
+    # Incoming messages.
 
     def hear(self, message: Message) -> None:
-        """Learn from a message, and answer what an honest node would think about."""
+        """Learns from a message, and grants what an honest node would check first."""
         proof: QuorumProof | None = getattr(message, "proof", None)
         if proof is not None:
             self._proofs.append(proof)
             self._term = max(self._term, proof.term)
-        answer = self._HEARS.get(type(message))
+        answer = self._HANDLERS.get(type(message))
         if answer is not None:
             answer(self, message)
 
@@ -159,10 +160,10 @@ class Liar:
             self._send(answer)
 
     def _on_timeout_now(self, message: TimeoutNow) -> None:
-        self._order = message.transfer_signature
+        self._transfer_signature = message.transfer_signature
         self._campaign()
 
-    _HEARS: Final[dict[type[Message], Callable[["Liar", Any], None]]] = {
+    _HANDLERS: Final[dict[type[Message], Callable[["Liar", Any], None]]] = {
         PreVoteRequest: _on_pre_vote_request,
         PreVoteResponse: _on_pre_vote_response,
         VoteRequest: _on_vote_request,
@@ -172,7 +173,7 @@ class Liar:
         TimeoutNow: _on_timeout_now,
     }
 
-    # What it does.
+    # Acting.
 
     def _later(self) -> None:
         pause = 1 + int(self._random.expovariate(1.0) * self._pause_us)
@@ -194,27 +195,27 @@ class Liar:
     def _sign(self, kind: Statement, term: Term, candidate: NodeId) -> bytes:
         return self._signatures.sign(statement(kind, term, candidate))
 
-    # Its campaign.
+    # Campaigning.
 
     def _campaign(self) -> None:
-        """Do what a candidate would do next, always at once."""
-        if self._reigns_by is not None and self._agenda.now < self._reigns_until:
-            self._reign(self._reigns_by)
+        """Takes a candidate's next step, without waiting for any timeout."""
+        if self._leads_by is not None and self._agenda.now < self._leads_until:
+            self._lead(self._leads_by)
         elif (votes := self._won(Statement.VOTE, self._campaigned)) and (
             self._term == self._campaigned
         ):
             self._begin_to_lead(votes)
-        elif consents := self._won(Statement.PRE_VOTE, Term(self._term + 1)):
-            self._term = self._campaigned = consents.term
+        elif pre_votes := self._won(Statement.PRE_VOTE, Term(self._term + 1)):
+            self._term = self._campaigned = pre_votes.term
             for node in self._others:
-                place = self._place(consents.term)
-                self._send(VoteRequest(self.node, node, consents.term, *place, consents))
+                log_end = self._log_end(pre_votes.term)
+                self._send(VoteRequest(self.node, node, pre_votes.term, *log_end, pre_votes))
         else:
             for node in self._others:
-                self._send(self._question(node, Term(self._term + 1)))
+                self._send(self._campaign_request(node, Term(self._term + 1)))
 
     def _won(self, kind: Statement, term: Term) -> QuorumProof | None:
-        """Return its proof, if a quorum signed one."""
+        """Returns its proof, if a quorum has signed one."""
         signed = self._signed.get((kind, term), {})
         if 2 * (len(signed) + 1) <= len(self._others) + 1:
             return None
@@ -227,34 +228,34 @@ class Liar:
         )
 
     def _begin_to_lead(self, votes: QuorumProof) -> None:
-        """Let everybody know, or nobody."""
+        """Starts to lead: sends heartbeats for a while, or stays silent."""
         self._proofs.append(votes)
         self._scene.faults["liar-elected"] += 1
         self._signed.clear()
         if happens(self._random, 0.5):
-            reign_us = self._random.uniform(0, _REIGN_ELECTIONS) * self._scene.knobs.election_us
-            self._reigns_until = self._agenda.now + int(reign_us)
-            self._reigns_by = votes
-            self._reign(votes)
+            lead_us = self._random.uniform(0, _MAX_LEAD_ELECTIONS) * self._scene.knobs.election_us
+            self._leads_until = self._agenda.now + int(lead_us)
+            self._leads_by = votes
+            self._lead(votes)
 
-    def _reign(self, votes: QuorumProof) -> None:
+    def _lead(self, votes: QuorumProof) -> None:
         for node in self._others:
             self._send(Heartbeat(self.node, node, votes.term, Index(0), 0, votes))
             if happens(self._random, 0.1):
                 self._send(SnapshotOffer(self.node, node, votes.term, self._snapshot(votes.term)))
 
-    # Its lies, one for each class of message.
+    # Lies, one for each class of message.
 
-    def _question(self, node: NodeId, term: Term) -> PreVoteRequest:
+    def _campaign_request(self, node: NodeId, term: Term) -> PreVoteRequest:
         proof = next((each for each in self._proofs if each.term == term - 1), None)
         return PreVoteRequest(
-            self.node, node, term, *self._place(term), proof, self._random_order()
+            self.node, node, term, *self._log_end(term), proof, self._any_transfer_signature()
         )
 
     def _pre_vote_request(self, node: NodeId) -> Message:
         term, proof = self._any_term(), self._any_proof()
         return PreVoteRequest(
-            self.node, node, term, *self._any_place(term), proof, self._random_order()
+            self.node, node, term, *self._any_log_end(term), proof, self._any_transfer_signature()
         )
 
     def _pre_vote_response(self, node: NodeId) -> Message:
@@ -266,18 +267,18 @@ class Liar:
         term, proof = self._any_term(), self._any_proof()
         if proof is not None and happens(self._random, 0.5):
             term = proof.term
-        return VoteRequest(self.node, node, term, *self._any_place(term), proof)
+        return VoteRequest(self.node, node, term, *self._any_log_end(term), proof)
 
     def _heartbeat(self, node: NodeId) -> Message:
         proof = self._any_proof()
         if proof is not None and happens(self._random, 0.5):
             return Heartbeat(self.node, node, proof.term, Index(0), 0, proof)
-        term = self._hopeless_term()
+        term = self._unwinnable_term()
         return Heartbeat(self.node, node, term, self._any_index(), self._any_number(), proof)
 
     def _append(self, node: NodeId) -> Message:
         index, term, content = self._end
-        mine = self._hopeless_term()
+        mine = self._unwinnable_term()
         if happens(self._random, 0.3):
             index = min(self._any_index(), Index(MAX_NUMBER))
             term, content = self._near_term(), self._random_hash()
@@ -294,11 +295,11 @@ class Liar:
         return BLOCK, self._random.randbytes(self._random.choice((0, 8, 18)))
 
     def _snapshot_offer(self, node: NodeId) -> Message:
-        term = self._hopeless_term()
+        term = self._unwinnable_term()
         return SnapshotOffer(self.node, node, term, self._snapshot(term))
 
     def _snapshot(self, term: Term) -> Snapshot:
-        """Return one that nobody has."""
+        """Returns a snapshot that nobody has."""
         index = Index(self._end[0] + self._random.randint(1, 100))
         configuration = self._scene.configuration
         return Snapshot(index, term, self._random_hash(), configuration, bytes(8))
@@ -308,8 +309,8 @@ class Liar:
 
     def _timeout_now(self, node: NodeId) -> Message:
         term = self._near_term()
-        order = self._sign(Statement.SUCCESSOR, Term(term + 1), node)
-        return TimeoutNow(self.node, node, term, self._maybe_broken(order))
+        signature = self._sign(Statement.SUCCESSOR, Term(term + 1), node)
+        return TimeoutNow(self.node, node, term, self._maybe_broken(signature))
 
     def _append_rejected(self, node: NodeId) -> Message:
         hint = self._any_index()
@@ -325,9 +326,9 @@ class Liar:
 
     def _read_response(self, node: NodeId) -> Message:
         context, index = self._random.randbytes(13), self._any_index()
-        return ReadResponse(self.node, node, self._hopeless_term(), context, index)
+        return ReadResponse(self.node, node, self._unwinnable_term(), context, index)
 
-    # What only a voter that lies about its votes or its log sends.
+    # Lies of the level VOTES only.
 
     def _vote(self, node: NodeId) -> Message:
         term = self._near_term()
@@ -339,7 +340,7 @@ class Liar:
     def _pulse(self, node: NodeId) -> Message:
         return HeartbeatResponse(self.node, node, self._near_term(), self._any_number())
 
-    # What it draws.
+    # Random values.
 
     def _near_term(self) -> Term:
         return Term(max(0, self._term + self._random.choice((-1, 0, 0, 0, 1, 1, 2))))
@@ -348,8 +349,8 @@ class Liar:
         far = self._random.choice((0, self._term + _FAR, MAX_NUMBER - 1, MAX_NUMBER, _LARGEST))
         return Term(far) if happens(self._random, 0.3) else self._near_term()
 
-    def _hopeless_term(self) -> Term:
-        """Return one in which it has not won and never will."""
+    def _unwinnable_term(self) -> Term:
+        """Returns a term that it has not won and never will."""
         term = self._any_term()
         return term if self._campaigned < term <= self._term else Term(self._term + _FAR)
 
@@ -360,20 +361,20 @@ class Liar:
         near = self._end[0] + self._random.randint(-3, 3)
         return Index(max(0, near) if happens(self._random, 0.6) else self._any_number())
 
-    def _place(self, term: Term) -> tuple[Index, Term]:
-        """Return the end of a log that is newer than all others, or of a true one."""
+    def _log_end(self, term: Term) -> tuple[Index, Term]:
+        """Returns the end of a real log, or of an invented one that is newer than all others."""
         index, last_term, _ = self._end
         if happens(self._random, 0.5):
             return Index(MAX_NUMBER - 1), term
         return index, last_term
 
-    def _any_place(self, term: Term) -> tuple[Index, Term]:
+    def _any_log_end(self, term: Term) -> tuple[Index, Term]:
         if happens(self._random, 0.8):
-            return self._place(term)
+            return self._log_end(term)
         return self._any_index(), self._any_term()
 
     def _any_proof(self) -> QuorumProof | None:
-        """Return one that it has seen, or made of what it has seen, or none."""
+        """Returns a proof that it has seen, one forged from those, or None."""
         forge = self._random.choice((self._seen, self._seen, self._own, self._recombined))
         return forge() if self._proofs else None
 
@@ -381,14 +382,14 @@ class Liar:
         return self._random.choice((None, *self._proofs))
 
     def _own(self) -> QuorumProof:
-        """Return one in its own name, by as many as signed it."""
+        """Returns a proof in its own name, with whatever signatures it has."""
         if not self._signed:
             return self._proof(Statement.VOTE, Term(self._term + 1), {})
         kind, term = self._random.choice(list(self._signed))
         return self._proof(kind, term, self._signed[kind, term])
 
     def _recombined(self) -> QuorumProof:
-        """Return one that lacks some signatures, has its own, and may claim something else."""
+        """Returns a seen proof with signatures dropped, its own added, and maybe its kind changed."""
         seen = self._random.choice(self._proofs)
         signed = {node: each for node, each in seen.signatures if happens(self._random, 0.7)}
         kind = Statement.VOTE if seen.elected else Statement.PRE_VOTE
@@ -396,8 +397,8 @@ class Liar:
         elected = seen.elected != happens(self._random, 0.3)
         return QuorumProof(seen.term, seen.candidate, elected, tuple(sorted(signed.items())))
 
-    def _random_order(self) -> bytes:
-        return self._order if happens(self._random, 0.5) else self._random.randbytes(8)
+    def _any_transfer_signature(self) -> bytes:
+        return self._transfer_signature if happens(self._random, 0.5) else self._random.randbytes(8)
 
     def _maybe_broken(self, signature: bytes) -> bytes:
         return signature if happens(self._random, 0.7) else self._random.randbytes(8)

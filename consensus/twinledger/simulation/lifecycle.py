@@ -1,4 +1,4 @@
-"""Power on, power off, pause and resume: what befalls whole nodes, and how they come back."""
+"""The life cycle of whole nodes: start, crash, restart, pause and resume."""
 
 from collections.abc import Callable
 
@@ -14,10 +14,10 @@ _INSTANT_US = 100
 
 
 class Lifecycle:
-    """Starts and stops nodes, and counts it."""
+    """Starts and stops nodes, and counts the crashes."""
 
     def __init__(self, scene: Scene, observer: Observer) -> None:
-        """`observer` is told who goes down and who comes up."""
+        """Takes the `observer`, which is notified of every start and crash."""
         self._agenda = scene.agenda
         self._random = scene.random("lifecycle")
         self._knobs = scene.knobs
@@ -28,11 +28,11 @@ class Lifecycle:
         self.replica: Replica
         self.verdict: Callable[[Process], Callable[[Configuration, Configuration], Verdict]]
         self.lost: Callable[[Process], None]
-        """Told of every node that must never vote again."""
+        """Called with every node that must never vote again."""
         self.crashes = 0
 
     def start(self, process: Process) -> None:
-        """Start a node, unless its store shows that it must not vote again."""
+        """Starts a node, unless its store shows that it must not vote again."""
         if process.up or process.damaged or process.retired:
             return
         try:
@@ -47,7 +47,7 @@ class Lifecycle:
         self.replica.settle(process, raft)
 
     def crash(self, process: Process, cause: str, *, briefly: bool = False) -> None:
-        """Cut a node's power and note when it comes back."""
+        """Cuts a node's power and schedules its restart."""
         if not process.up:
             return
         self._fall(process, cause, sync_failed=False)
@@ -55,7 +55,7 @@ class Lifecycle:
         self._agenda.after(outage, self._start_again, (process, process.life))
 
     def disk_gave_up(self, process: Process, cause: str) -> None:
-        """Stop a node whose disk failed it: a failed sync, no space, or a bad checksum."""
+        """Stops a node whose disk failed: a failed sync, no space, or a bad checksum."""
         self._fall(process, cause, sync_failed=cause == "sync-failed")
         if cause == "damaged":
             self.mark_damaged(process, "an entry does not match its checksum")
@@ -72,27 +72,27 @@ class Lifecycle:
             self._hang_up(process)
 
     def _hang_up(self, process: Process) -> None:
-        """Let the others find out, each in its time, that this node's connections ended."""
+        """Notifies the other nodes, each after its own delay, that this node's connections broke."""
         knobs = self._knobs
         for other in self._processes.values():
             delay = self._random.expovariate(1.0) * knobs.latency_mean_us
-            told = (other, other.life, process.id)
-            self._agenda.after(knobs.latency_floor_us + int(delay), self._hung_up, told)
+            notice = (other, other.life, process.id)
+            self._agenda.after(knobs.latency_floor_us + int(delay), self._hung_up, notice)
 
-    def _hung_up(self, told: tuple[Process, int, NodeId]) -> None:
-        process, life, peer = told
+    def _hung_up(self, notice: tuple[Process, int, NodeId]) -> None:
+        process, life, peer = notice
         if process.life == life:
             self.replica.hung_up(process, peer)
 
     def mark_damaged(self, process: Process, sentence: str) -> None:
-        """Leave a node down: what it promised may be gone, so it must never vote again."""
+        """Leaves a node down: acknowledged data may be gone, so it must never vote again."""
         process.damaged = process.disk.lost = True
         self._faults["found-damaged"] += 1
         self._trace.note(self._agenda.now, process.id, "refuse", {"because": sentence})
         self.lost(process)
 
     def retire(self, process: Process) -> None:
-        """Switch a removed node off, as its operator does."""
+        """Switches a removed node off, as its operator would."""
         process.retired = True
         if process.up:
             self._fall(process, "retired", sync_failed=False)
@@ -104,13 +104,13 @@ class Lifecycle:
             self.start(process)
 
     def _outage(self) -> int:
-        """Draw how long a node stays down. Fast restarts catch what was forgotten in time."""
+        """Draws how long a node stays down. Fast restarts expose state that was not persisted."""
         if self._random.random() < self._knobs.fast_restarts:
             return 1 + self._random.randrange(_INSTANT_US + self._knobs.latency_floor_us)
         return 1 + int(self._random.expovariate(1.0) * 3 * self._knobs.election_us)
 
     def pause(self, process: Process) -> None:
-        """Stop a node's process without telling anyone; its disk and the network go on."""
+        """Suspends a node's process silently; its disk and the network keep working."""
         if not process.up or process.paused:
             return
         self._faults["pause"] += 1
@@ -125,7 +125,7 @@ class Lifecycle:
             self.resume(process)
 
     def resume(self, process: Process) -> None:
-        """Let a paused node find everything that happened meanwhile."""
+        """Resumes a paused node and replays the events that it missed."""
         if not process.paused:
             return
         process.paused = False
@@ -135,7 +135,7 @@ class Lifecycle:
             action(argument)
 
     def wake_all(self) -> None:
-        """Start and resume everything that can be."""
+        """Starts or resumes every node that is able to run."""
         for process in self._processes.values():
             process.disk.full = process.disk.sync_fails = False
             self.resume(process)

@@ -1,7 +1,7 @@
-"""The second check of what clients saw, blind to indexes: is there any order that explains it?
+"""The second linearizability check, without indexes: a search for an order that fits the calls.
 
-A search per register after Wing and Gong (1993) with Lowe's memory of where it has been (2017). It
-knows nothing of logs or terms, so that it cannot share a mistake with the check by index witness.
+One search per register, after Wing and Gong (1993) with Lowe's memoization (2017). It knows nothing
+of logs or terms, so it cannot share a mistake with the check by log index.
 """
 
 from collections.abc import Iterable, Iterator
@@ -12,11 +12,11 @@ from twinledger.simulation.history import Call
 from twinledger.simulation.machine import Action
 
 _HEAD: Final = 0
-"""The place before the first call; calls have the places 1 .. n, and n + 1 is the end."""
+"""The position before the first call. Calls have positions 1 .. n, and n + 1 is the end."""
 
 
 def first_unexplained(calls: Iterable[Call]) -> int | None:
-    """Return a register whose calls no order explains, if there is one."""
+    """Returns a register whose calls are not linearizable, if there is one."""
     by_key: dict[int, list[Call]] = {}
     for call in calls:
         by_key.setdefault(call.operation.key, []).append(call)
@@ -24,88 +24,88 @@ def first_unexplained(calls: Iterable[Call]) -> int | None:
 
 
 def explained(calls: Iterable[Call]) -> bool:
-    """Whether the calls on one register can be put in an order that respects time and values.
+    """Returns whether the calls on one register have an order that respects time and values.
 
-    A call without a return may have taken effect at any time, or never. A read without one told
-    nobody anything, so it is left out.
+    A call that never returned may have taken effect at any time, or never. A read that never
+    returned has no visible effect, so it is left out.
     """
-    told = [
+    relevant = [
         call
         for call in calls
         if call.returned is not None or call.operation.action is not Action.READ
     ]
-    return _Search(sorted(told, key=attrgetter("invoked"))).succeeds()
+    return _Search(sorted(relevant, key=attrgetter("invoked"))).succeeds()
 
 
 class _Search:
-    """Places calls one by one, and goes back where none can come next."""
+    """Linearizes calls one by one, and backtracks where none can come next."""
 
     __slots__ = ("_after", "_before", "_calls", "_end")
 
     def __init__(self, calls: list[Call]) -> None:
-        """`calls` are in the order of invocation."""
+        """Takes the calls in the order of invocation."""
         self._calls = calls
         self._end = len(calls) + 1
         self._after = list(range(1, self._end + 1))
         self._before = list(range(-1, self._end))
 
     def succeeds(self) -> bool:
-        """Search."""
+        """Returns whether a valid order exists."""
         left = sum(call.returned is not None for call in self._calls)
         done = value = 0
-        been: set[tuple[int, int]] = set()
-        placed: list[tuple[int, int]] = []
+        visited: set[tuple[int, int]] = set()
+        stack: list[tuple[int, int]] = []
         candidates = self._candidates(_HEAD)
         while left:
-            place = next(candidates, None)
-            if place is None:
-                if not placed:
+            position = next(candidates, None)
+            if position is None:
+                if not stack:
                     return False
-                place, value = placed.pop()
-                done ^= 1 << place
-                left += self._calls[place - 1].returned is not None
-                self._put_back(place)
-                candidates = self._candidates(place)
+                position, value = stack.pop()
+                done ^= 1 << position
+                left += self._calls[position - 1].returned is not None
+                self._put_back(position)
+                candidates = self._candidates(position)
                 continue
-            call = self._calls[place - 1]
+            call = self._calls[position - 1]
             after = _value_after(call, value)
-            reached = (done | 1 << place, after)
-            if after is None or reached in been:
+            reached = (done | 1 << position, after)
+            if after is None or reached in visited:
                 continue
-            been.add((done | 1 << place, after))
-            placed.append((place, value))
-            done, value = done | 1 << place, after
+            visited.add((done | 1 << position, after))
+            stack.append((position, value))
+            done, value = done | 1 << position, after
             left -= call.returned is not None
-            self._lift(place)
+            self._lift(position)
             candidates = self._candidates(_HEAD)
         return True
 
     def _candidates(self, tried: int) -> Iterator[int]:
-        """Yield the places after `tried` whose calls may come next.
+        """Yields the positions after `tried` whose calls may come next.
 
-        Those are the calls invoked before any call that is left returned.
+        Those are the calls invoked before any remaining call returned.
         """
-        place, horizon = self._after[_HEAD], None
-        while place != self._end:
-            call = self._calls[place - 1]
+        position, horizon = self._after[_HEAD], None
+        while position != self._end:
+            call = self._calls[position - 1]
             if horizon is not None and call.invoked > horizon:
                 return
             if call.returned is not None and (horizon is None or call.returned < horizon):
                 horizon = call.returned
-            if place > tried:
-                yield place
-            place = self._after[place]
+            if position > tried:
+                yield position
+            position = self._after[position]
 
-    def _lift(self, place: int) -> None:
-        self._after[self._before[place]] = self._after[place]
-        self._before[self._after[place]] = self._before[place]
+    def _lift(self, position: int) -> None:
+        self._after[self._before[position]] = self._after[position]
+        self._before[self._after[position]] = self._before[position]
 
-    def _put_back(self, place: int) -> None:
-        self._after[self._before[place]] = self._before[self._after[place]] = place
+    def _put_back(self, position: int) -> None:
+        self._after[self._before[position]] = self._before[self._after[position]] = position
 
 
 def _value_after(call: Call, value: int) -> int | None:
-    """Return the register's value after a call, or None if the call saw something else."""
+    """Returns the register's value after a call, or None if the call saw something else."""
     operation = call.operation
     if operation.action is Action.READ:
         return value if call.value == value else None

@@ -1,7 +1,7 @@
 """The replicated state: registers that clients write, and the node set that governance agrees on.
 
-Pure and deterministic. An operation's id takes effect once, however often it stands in the log. A
-journal of effects lets a crash take back what was applied but not yet durable.
+Pure and deterministic. An operation takes effect once, however often its id appears in the log. An
+undo journal lets a crash roll back what was applied but not yet durable.
 """
 
 from collections.abc import Iterable
@@ -19,17 +19,17 @@ Outcome = tuple[int, int]
 
 _OPERATION = Struct(">QBBQ")
 OPERATION_BYTES = _OPERATION.size
-"""What an operation takes of a payload."""
+"""The size of an encoded operation without padding."""
 _FIRST_CLIENT = 1 << 32
 _SET_BITS = 32
 
 
 GOVERNMENT = 255
-"""The key of every operation that governs, which has no register."""
+"""The key of every GOVERN operation. It has no register."""
 
 
 class Action(IntEnum):
-    """What an operation does to its register."""
+    """The effect of an operation on its register."""
 
     READ = 0
     WRITE = 1
@@ -40,30 +40,30 @@ class Action(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class NodeSet:
-    """Which nodes are to vote and which to learn, by number."""
+    """The agreed voters and learners, by node number."""
 
     voters: frozenset[int]
     learners: frozenset[int] = frozenset()
 
     def encode(self) -> int:
-        """Return both sets as one number of 64 bits."""
+        """Returns both sets as one number of 64 bits."""
         return sum(1 << node for node in self.voters) | sum(
             1 << (node + _SET_BITS) for node in self.learners
         )
 
     @classmethod
     def decode(cls, value: int) -> Self:
-        """Return the sets that this number stands for."""
-        bits = [place for place in range(2 * _SET_BITS) if value >> place & 1]
+        """Returns the sets that this number encodes."""
+        bits = [bit for bit in range(2 * _SET_BITS) if value >> bit & 1]
         return cls(
-            frozenset(place for place in bits if place < _SET_BITS),
-            frozenset(place - _SET_BITS for place in bits if place >= _SET_BITS),
+            frozenset(bit for bit in bits if bit < _SET_BITS),
+            frozenset(bit - _SET_BITS for bit in bits if bit >= _SET_BITS),
         )
 
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One wish of one client."""
+    """One operation of one client."""
 
     id: OperationId
     action: Action
@@ -71,17 +71,17 @@ class Operation:
     value: int
 
     def encode(self, padding: int = 0) -> bytes:
-        """Return the payload of an entry, with zeros behind it to make it larger."""
+        """Returns the payload of an entry, padded with zeros."""
         return _OPERATION.pack(self.id, self.action, self.key, self.value) + bytes(padding)
 
 
 def operation_id(client: int, sequence: int) -> OperationId:
-    """Return the id of a client's operation; no two share one."""
+    """Returns the id of a client's operation; no two share one."""
     return OperationId((client + 1) * _FIRST_CLIENT + sequence)
 
 
 class Machine:
-    """What one node has applied, and how much of that is durable."""
+    """One node's applied state, and how much of it is durable."""
 
     __slots__ = (
         "_journal",
@@ -95,7 +95,7 @@ class Machine:
     )
 
     def __init__(self, configuration: Configuration) -> None:
-        """Start from genesis."""
+        """Starts from genesis."""
         self.applied = 0
         self.durable = 0
         """Applied index that survives a power cut."""
@@ -103,13 +103,13 @@ class Machine:
         self.state_hash = 0
         self.configurations: list[tuple[int, Configuration]] = [(0, configuration)]
         self.governed: list[tuple[int, NodeSet]] = []
-        """What was agreed on, by the height from which on it holds."""
+        """The agreed node sets, each with the height from which it applies."""
         self._registers: dict[int, list[tuple[int, int]]] = {}
         self._journal: list[tuple[int, OperationId | None, int, int]] = []
 
     def apply(self, entry: Entry) -> Outcome | None:
-        """Apply the next entry. Return what its operation did, if this was the first time."""
-        before = self.state_hash
+        """Applies the next entry. Returns its operation's outcome, unless that was applied before."""
+        previous_hash = self.state_hash
         done, key = None, 0
         name: OperationId | None = None
         if entry.kind is CONFIGURATION:
@@ -122,8 +122,8 @@ class Machine:
             else:
                 done = self._take_effect(OperationId(name), action, key, value, entry.index)
         self.applied = entry.index
-        self.state_hash = hash((before, entry.index, done))
-        self._journal.append((entry.index, name, key, before))
+        self.state_hash = hash((previous_hash, entry.index, done))
+        self._journal.append((entry.index, name, key, previous_hash))
         return done
 
     def _take_effect(
@@ -141,12 +141,12 @@ class Machine:
         return outcome
 
     def read(self, key: int) -> int:
-        """Return a register's value; 0 before it was ever written."""
+        """Returns a register's value; 0 before it was ever written."""
         versions = self._registers.get(key)
         return versions[-1][1] if versions else 0
 
     def value_at(self, key: int, index: int) -> int:
-        """Return the value a register had after the entry at `index`."""
+        """Returns the value a register had after the entry at `index`."""
         for written, value in reversed(self._registers.get(key, [])):
             if written <= index:
                 return value
@@ -159,12 +159,12 @@ class Machine:
 
     @property
     def departed(self) -> set[NodeId]:
-        """Whoever was in an applied configuration and is not in the newest."""
+        """The nodes that were in an applied configuration and are not in the newest."""
         known = {node for _, each in self.configurations for node in each.members}
         return known.difference(self.configuration.members)
 
     def take_back(self, index: int) -> None:
-        """Lose every effect above `index`, as a power cut does to what was not durable."""
+        """Undoes every effect above `index`, as a power cut does to state that was not durable."""
         while self._journal and self._journal[-1][0] > index:
             _, name, key, self.state_hash = self._journal.pop()
             if name is not None:
@@ -178,18 +178,18 @@ class Machine:
         self.applied = self.durable = index
 
     def flush(self) -> None:
-        """Make everything applied durable."""
+        """Makes all applied state durable."""
         self.durable = self.applied
         self._journal.clear()
 
     def image(self) -> "Machine":
-        """Return a copy of a state that is all durable."""
+        """Returns a copy of this state, which must be fully durable."""
         copy = Machine(self.configurations[0][1])
         copy.become(self)
         return copy
 
     def become(self, other: "Machine") -> None:
-        """Take over another machine's state, which is all durable."""
+        """Copies another machine's state, which must be fully durable."""
         self.applied = self.durable = other.applied
         self.state_hash = other.state_hash
         self.effects = dict(other.effects)
@@ -200,10 +200,10 @@ class Machine:
 
     @property
     def registers(self) -> Iterable[tuple[int, list[tuple[int, int]]]]:
-        """Every register's versions. To look at, not to change."""
+        """Every register's versions. Must not be modified."""
         return self._registers.items()
 
 
 def operation_named(payload: bytes) -> OperationId:
-    """Return the id of the operation that a payload carries."""
+    """Returns the id of the operation that a payload carries."""
     return OperationId(_OPERATION.unpack_from(payload)[0])

@@ -1,7 +1,7 @@
-"""The nemesis: faults out of the blue, of the kinds and at the pace the knobs name.
+"""The nemesis: injects random faults, of the kinds and at the rate that the knobs name.
 
-Disk damage is bounded, so that never the same entry is lost on a quorum; everything else may befall
-every node at once, because everything else must be survived.
+Disk damage is bounded, so that the same entry is never lost on a quorum. Every other fault may hit
+all nodes at once, because the cluster must survive it.
 """
 
 from collections.abc import Sequence
@@ -19,12 +19,12 @@ from twinledger.simulation.scene import Scene
 
 
 class Nemesis:
-    """Strikes at random."""
+    """Injects faults at random times."""
 
     def __init__(
         self, scene: Scene, network: Network, lifecycle: Lifecycle, reference: Machine
     ) -> None:
-        """`reference` applies the true history."""
+        """Takes the `reference` machine, which applies the committed log."""
         self._agenda = scene.agenda
         self._random = scene.random("nemesis")
         self._knobs = scene.knobs
@@ -59,7 +59,7 @@ class Nemesis:
         self._wait()
 
     def stop(self) -> None:
-        """Strike no more."""
+        """Stops injecting faults."""
         self._stopped = True
 
     def _wait(self) -> None:
@@ -77,7 +77,7 @@ class Nemesis:
         self._faults[name] += 1
         self._trace.note(self._agenda.now, process.id, name)
 
-    # Whom.
+    # Choosing a target.
 
     def _all(self) -> Sequence[Process]:
         return list(self._processes.values())
@@ -86,7 +86,7 @@ class Nemesis:
         return self._random.choice(self._all())
 
     def _leader(self) -> Process:
-        """Return a node that believes it leads, if there is one."""
+        """Returns a node that considers itself leader, or any node if there is none."""
         leaders = [
             process
             for process in self._all()
@@ -158,18 +158,18 @@ class Nemesis:
         self._cut("one-way", self._random.choice(partitions.ONE_WAY))
 
     def _hang_up(self) -> None:
-        """Break a connection between two that work, often the leader's."""
+        """Breaks a connection between two working nodes, often one from the leader."""
         process, peer = self._anyone(), self._random.choice((self._leader(), self._anyone()))
         self._faults["hang-up"] += 1
         self._lifecycle.replica.hung_up(process, peer.id)
 
     def cut_with_minority(self, process: Process) -> None:
-        """Leave this node with a minority, as the ambush wants it."""
+        """Partitions this node off with a minority. Used by the targeted faults."""
         shape = partitions.leader_with_minority
         self._cut_links("cut-new-leader", shape(self._random, list(self._processes), process.id))
 
     def call_to_campaign(self, process: Process) -> None:
-        """Let this node's clock jump past every election timeout, as the ambush wants it."""
+        """Makes this node's clock jump past its election timeout. Used by the targeted faults."""
         self._faults["rival-candidate"] += 1
         self._lifecycle.replica.jump(process, 2 * self._knobs.election_ticks)
 
@@ -179,7 +179,7 @@ class Nemesis:
             self._cut_links(name, shape(self._random, nodes, self._leader().id))
 
     def _cut_links(self, name: str, links: set[Link]) -> None:
-        """Cut, and mend after a while, link by link, whatever else was cut meanwhile."""
+        """Cuts these links and heals them after a while, even if another fault cut them too."""
         self._faults[name] += 1
         self._trace.note(self._agenda.now, "-", name, {"links": len(links)})
         self._network.cut |= links
@@ -230,12 +230,12 @@ class Nemesis:
             if happens(self._random, 0.5):
                 process.disk.lose()
                 return
-            # No marker is left either: only the operator, who put in the new disk, can know.
+            # The marker is gone too: only the operator who replaced the disk can know.
             process.wipe()
             self._lifecycle.mark_damaged(process, "its disk is new and empty")
 
     def _may_damage(self, process: Process) -> bool:
-        """Whether a quorum stays whole if this node's disk is damaged."""
+        """Returns whether a quorum stays intact if this node's disk is damaged."""
         ill = [one for one in self._all() if one.damaged or one.disk.ill]
         most = 1 if "govern" in self._knobs.faults else self._voters
         bound = min(most, (self._voters - 1) // 2)

@@ -14,7 +14,7 @@ Link = tuple[NodeId, NodeId]
 
 
 class Network:
-    """All links. Messages under way when a link is cut still arrive."""
+    """All links. Messages in flight when a link is cut still arrive."""
 
     __slots__ = (
         "_agenda",
@@ -31,7 +31,7 @@ class Network:
     )
 
     def __init__(self, scene: Scene) -> None:
-        """Connect everyone with everyone."""
+        """Connects every node with every other."""
         knobs = scene.knobs
         self._agenda = scene.agenda
         self._draw = scene.random("net").random
@@ -47,7 +47,7 @@ class Network:
         self.cut: set[Link] = set()
 
     def send(self, message: Message) -> bool:
-        """Send one message. Return whether its link stands: what is lost on it, nobody learns."""
+        """Sends one message. Returns False if its link is cut; other losses go unnoticed."""
         link = (message.sender, message.recipient)
         if self.cut and link in self.cut:
             return False
@@ -68,12 +68,12 @@ class Network:
         self._agenda.at(arrival, self.deliver, message)
 
     def clog(self, links: Iterable[Link], until_us: int) -> None:
-        """Hold back everything on these links until then: it arrives late and all at once."""
+        """Delays all messages on these links until then, so that they arrive in a burst."""
         for link in links:
             self._clogged[link] = until_us
 
     def heal(self) -> None:
-        """Mend every link, and stop losing messages, for the rest of the run."""
+        """Restores every link and stops losing messages, for the rest of the run."""
         self.cut.clear()
         self._clogged.clear()
         self._loss = self._duplicates = 0.0

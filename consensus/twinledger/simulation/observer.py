@@ -1,4 +1,4 @@
-"""What must hold in every world, checked after every event at the node it touched.
+"""The safety invariants, checked after every event on the node that it affected.
 
 The observer sees all nodes at once, which no node can. Each check costs a constant, because a
 rolling hash stands for a whole prefix and because only what changed is looked at.
@@ -28,7 +28,7 @@ from twinledger.simulation.process import Process
 
 
 class Observer:
-    """The one true history, and the comparison of every node with it."""
+    """Keeps the committed log of the whole cluster, and compares every node with it."""
 
     __slots__ = (
         "_commit_terms",
@@ -46,7 +46,7 @@ class Observer:
     def __init__(
         self, processes: Mapping[NodeId, Process], reference: Machine, electorate: Electorate
     ) -> None:
-        """`reference` is a machine at genesis; it will apply what is committed, once."""
+        """Takes a `reference` machine at genesis, to which it applies each committed entry once."""
         self._electorate = electorate
         self._processes = processes
         self.reference = reference
@@ -56,7 +56,7 @@ class Observer:
         self._committed: list[bytes] = [GENESIS_HASH]
         """The hash at every committed index."""
         self._commit_terms: list[int] = [0]
-        """The term of the leader that committed it; never falls."""
+        """For each index, the term of the leader that committed it. Never decreases."""
         self._state_hashes: list[int] = [reference.state_hash]
         self._durable: dict[NodeId, tuple[int, NodeId | None]] = {}
 
@@ -66,7 +66,7 @@ class Observer:
         return len(self._committed) - 1
 
     def check(self, process: Process, raft: Raft) -> None:
-        """Check a running node after its core did anything."""
+        """Checks a running node after any call to its core."""
         seen, standing = process.seen, raft.status
         if standing == seen.standing:
             return
@@ -100,7 +100,7 @@ class Observer:
     # The log.
 
     def wrote(self, process: Process, raft: Raft, persist: Persist) -> None:
-        """Check what a node wants written, before it is."""
+        """Checks a persist before it is written."""
         if persist.truncate_from is not None:
             self._truncates(process, raft, persist.truncate_from)
         if not persist.entries:
@@ -152,7 +152,7 @@ class Observer:
             )
 
     def _extend(self, process: Process, term: int, commit: int) -> None:
-        """Take over what nobody had committed before."""
+        """Extends the committed log with entries that no node had committed before."""
         written = process.disk.written
         if commit > written.last_index():
             raise InvariantBroken("commit rule", f"{process.id} commits {commit} without having it")
@@ -181,7 +181,7 @@ class Observer:
                 )
 
     def _has_durable(self, node: NodeId, index: int) -> bool:
-        """Whether a copy is durable there, or was before its disk was damaged, or who knows."""
+        """Returns whether the entry is durable on a node; True if it is damaged or may lie."""
         process = self._processes[node]
         unknown = process.damaged or process.disk.ill or process.lies is Lies.VOTES
         return unknown or process.disk.journal.holds(index, self._committed[index])
@@ -189,7 +189,7 @@ class Observer:
     # The state.
 
     def applied(self, process: Process, entry: Entry, outcome: Outcome | None) -> None:
-        """Check one application, just after it."""
+        """Checks an entry just after it was applied."""
         index = entry.index
         if index > self.commits or entry.hash != self._committed[index]:
             raise InvariantBroken(
@@ -201,7 +201,7 @@ class Observer:
             )
 
     def applies(self, process: Process, entry: Entry) -> None:
-        """Check that the next application leaves no gap and repeats nothing."""
+        """Checks that the next entry to apply leaves no gap and repeats nothing."""
         if entry.index != process.machine.applied + 1:
             raise InvariantBroken(
                 "state machine safety",
@@ -209,7 +209,7 @@ class Observer:
             )
 
     def installed(self, process: Process, snapshot: Snapshot) -> None:
-        """Check a snapshot that was just installed."""
+        """Checks a snapshot that was just installed."""
         index = snapshot.index
         if index > self.commits or snapshot.hash != self._committed[index]:
             raise InvariantBroken("snapshot truth", f"{process.id} installs another log {index}")
@@ -221,12 +221,12 @@ class Observer:
     # Restarts.
 
     def went_down(self, process: Process) -> None:
-        """Remember what must still be there when this node starts again."""
+        """Records the term and vote that must survive this node's restart."""
         saved = process.disk.hard_state
         self._durable[process.id] = (saved.term, saved.vote)
 
     def came_up(self, process: Process, raft: Raft) -> None:
-        """Check that nothing durable went back over a restart."""
+        """Checks that no durable state went back over a restart."""
         self._electorate.came_up(process)
         term, vote = self._durable.get(process.id, (0, None))
         if raft.term < term or (raft.term == term and vote not in (None, raft.vote)):

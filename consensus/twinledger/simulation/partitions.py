@@ -1,4 +1,4 @@
-"""The shapes a network can break into: each a set of cut links."""
+"""The shapes of network partitions. Each function returns a set of cut links."""
 
 from collections.abc import Callable, Iterable, Sequence
 from random import Random
@@ -12,35 +12,35 @@ Shape = Callable[[Random, Nodes, NodeId], set[Link]]
 
 
 def between(one: Iterable[NodeId], other: Iterable[NodeId]) -> set[Link]:
-    """Return the links between two groups, in both directions."""
+    """Returns the links between two groups, in both directions."""
     others = list(other)
     pairs = [(left, right) for left in one for right in others if left != right]
     return {*pairs, *((right, left) for left, right in pairs)}
 
 
 def isolate(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
-    """One node alone, half of the time the leader."""
+    """Isolates one node, half of the time the leader."""
     lonely = random.choice((leader, random.choice(nodes)))
     return between([lonely], nodes)
 
 
 def split(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
-    """Two groups of any size."""
+    """Splits the nodes into two groups of any size."""
     del leader
     shuffled = random.sample(nodes, len(nodes))
-    place = random.randrange(1, len(nodes))
-    return between(shuffled[:place], shuffled[place:])
+    boundary = random.randrange(1, len(nodes))
+    return between(shuffled[:boundary], shuffled[boundary:])
 
 
 def leader_with_minority(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
-    """The leader and as many others as still make no majority."""
+    """Separates the leader and as many others as still make no majority."""
     others = [node for node in nodes if node != leader]
     companions = random.sample(others, (len(nodes) - 1) // 2)
     return between([leader, *companions], [node for node in others if node not in companions])
 
 
 def bridge(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
-    """Two groups that share one node."""
+    """Splits the nodes into two groups that share one node."""
     del leader
     shuffled = random.sample(nodes, len(nodes))
     middle = (len(nodes) - 1) // 2
@@ -48,7 +48,7 @@ def bridge(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
 
 
 def ring(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
-    """Everyone sees only two neighbours: each majority is another one."""
+    """Leaves each node only two neighbours, so that each sees a different majority."""
     del leader
     order = random.sample(nodes, len(nodes))
     count = len(order)
@@ -61,19 +61,19 @@ def ring(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
 
 
 def deaf(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
-    """One node sends and hears nothing."""
+    """Lets one node send but not receive."""
     victim = random.choice((leader, random.choice(nodes)))
     return {(node, victim) for node in nodes if node != victim}
 
 
 def mute(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
-    """One node hears and cannot send."""
+    """Lets one node receive but not send."""
     victim = random.choice((leader, random.choice(nodes)))
     return {(victim, node) for node in nodes if node != victim}
 
 
 def holes(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
-    """Any links, each direction for itself."""
+    """Cuts random links, each direction independently."""
     del leader
     share = random.choice((0.2, 0.4, 0.6))
     return {

@@ -1,4 +1,4 @@
-"""One node: its disk, its state, and while it runs, its core. Crashing and starting stand here."""
+"""One simulated node: its disk, its state and, while it runs, its core."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -25,10 +25,10 @@ from twinledger.simulation.signing import SimulatedSignatures
 
 @dataclass(slots=True)
 class Seen:
-    """What the observer saw of a running core last."""
+    """The observer's latest view of a running core."""
 
     standing: tuple[int, Role, int, int] = (-1, FOLLOWER, 0, 0)
-    """Term, role, commit and last index, all at once: mostly nothing of it has changed."""
+    """Term, role, commit and last index, compared at once because they seldom change."""
     term: int = 0
     commit: int = 0
     led: int = 0
@@ -37,11 +37,11 @@ class Seen:
 
 @dataclass(slots=True)
 class Waiting:
-    """What clients want from a running node. Lost in a crash."""
+    """The pending client requests of a running node. Lost in a crash."""
 
     writes: set[OperationId] = field(default_factory=set)
     reads: dict[bytes, Operation] = field(default_factory=dict)
-    """Asked of the core, by context."""
+    """Reads submitted to the core, by context."""
     confirmed: list[tuple[Index, Operation]] = field(default_factory=list)
     """Confirmed by the core, waiting for the index to be applied."""
 
@@ -86,31 +86,31 @@ class Process:
         knobs: Knobs,
         seed: int,
     ) -> None:
-        """Make a node that has never run."""
+        """Creates a node that has never run."""
         self.number = number
         self.id = name
         self.disk = Disk()
         self.machine = Machine(configuration)
         self.genesis = genesis
         self.image: Machine | None = None
-        """The state that the newest snapshot stands for."""
+        """The state of the newest snapshot."""
         self.chunks: tuple[Snapshot, int] | None = None
-        """How many chunks of which snapshot are fetched, durably."""
+        """The snapshot being fetched, and how many of its chunks are stored durably."""
         self.raft: Raft | None = None
         self.life = 0
-        """Counts starts and crashes, so that what was meant for an earlier life is ignored."""
+        """Counts starts and crashes, so that events for an earlier incarnation are ignored."""
         self.paused = False
         self.damaged = False
         self.retired = False
         """Removed from the configuration, known to its operator, and switched off for ever."""
         self.lies = Lies.NOTHING
-        """What its operator lies about. Its core, if it has one, is honest, but never campaigns."""
+        """The extent of its operator's lies. Its core, if any, is honest but never campaigns."""
         self.backlog: list[tuple[Action, Any]] = []
         self.tick_us = TICK_US
         self.slowness = 1
-        """Of the disk: a factor on every sync."""
+        """A factor on the duration of every sync."""
         self.synced_at = 0
-        """When the last sync that was asked for ends."""
+        """The time at which the last requested sync ends."""
         self.unreported = 0
         """Persists that the core does not know to be synced."""
         self.applying = False
@@ -128,7 +128,7 @@ class Process:
         return self.raft is not None
 
     def start(self, verdict: Callable[[Configuration, Configuration], Verdict]) -> Raft:
-        """Recover the disk and begin a new life.
+        """Recovers the disk and starts a new core.
 
         Raises:
             StoreDamagedError: the node stays down; it must not vote again.
@@ -150,13 +150,13 @@ class Process:
         return self.raft
 
     def tick(self, raft: Raft) -> None:
-        """Let one unit of time pass, at the pace that suits the distance of the others."""
+        """Advances the core by one tick, after passing it the round-trip times."""
         if far := self._knobs.round_trip_ticks:
             raft.set_round_trips(dict.fromkeys(raft.configuration.voters, far))
         raft.tick()
 
     def crash(self, *, sync_failed: bool = False) -> None:
-        """Lose power, or die of a failed sync: only what is durable stays, and a bit by luck."""
+        """Crashes by power cut or failed sync. Durable state survives, and a random part of more."""
         self.life += 1
         self.raft = None
         self.paused = False
@@ -171,21 +171,21 @@ class Process:
         self.machine.take_back(self._random.randint(self.machine.durable, self.machine.applied))
 
     def wipe(self) -> None:
-        """Have the whole disk of a node that is down replaced by an empty one."""
+        """Replaces the whole disk of a stopped node with an empty one."""
         self.disk = Disk()
         self.machine = Machine(self._configuration)
         self.image = self.chunks = None
 
     def fetched(self, snapshot: Snapshot) -> int:
-        """Return how many chunks of this snapshot are here."""
+        """Returns how many chunks of this snapshot are here."""
         return self.chunks[1] if self.chunks is not None and self.chunks[0] == snapshot else 0
 
     def keep_chunk(self, snapshot: Snapshot) -> None:
-        """Keep one more chunk."""
+        """Stores one more chunk."""
         self.chunks = (snapshot, self.fetched(snapshot) + 1)
 
     def drop_chunks(self) -> None:
-        """Forget what was fetched: it is installed, or it was wrong."""
+        """Discards the fetched chunks, after installation or failed verification."""
         self.chunks = None
 
     def _settings(self) -> Settings:
@@ -208,20 +208,20 @@ class Process:
             max_uncommitted_bytes=knobs.max_uncommitted_bytes,
             max_committed_bytes_per_ready=knobs.max_committed_bytes_per_ready,
             max_cached_bytes=knobs.max_cached_bytes,
-            # There is no person who could say so when the mended world needs it.
+            # No operator exists here who could set this when the liveness phase needs it.
             follow_few=knobs.liar is Lies.NOTHING,
         )
 
     def sync_time(self) -> int:
-        """Draw how long the next sync takes, in virtual microseconds."""
+        """Draws how long the next sync takes, in virtual microseconds."""
         mean = self._knobs.sync_mean_us * self.slowness
         return 1 + int(self._random.expovariate(1.0) * mean)
 
     def flushes_now(self) -> bool:
-        """Draw whether the applied state becomes durable now."""
+        """Draws whether the applied state becomes durable now."""
         return self._random.random() < self._knobs.flushes
 
     def apply_time(self) -> int:
-        """Draw how long applying the next page takes; 0 is at once."""
+        """Draws how long applying the next page takes; 0 is at once."""
         mean = self._knobs.apply_mean_us
         return 1 + int(self._random.expovariate(1.0) * mean) if mean else 0

@@ -1,8 +1,8 @@
-"""What a message promises must be durable at its sender before it leaves.
+"""The invariants of durability: state must be durable before a message that relies on it is sent.
 
-A vote, an own candidacy and an acknowledgement are promises: a power cut right after the message
-must not make the node forget them. Everything else may leave at once. An id whose disk lost what
-it had acknowledged promises nothing any more: whoever comes back in its place has a new one.
+This applies to votes, vote requests and acknowledgements: a power cut right after sending must not
+make the node forget them. All other messages may be sent at once. A node whose disk lost
+acknowledged data must never send these again; its replacement has a new id.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,16 +21,16 @@ from twinledger.simulation.knobs import Lies
 from twinledger.simulation.process import Process
 
 PROMISES: Final[frozenset[type[Message]]] = frozenset({AppendAccepted, VoteRequest, VoteResponse})
-"""What promises anything. Other messages need no check."""
+"""The messages that rely on durable state. Others need no check."""
 
 
 class Promises:
-    """Every vote ever given, and the check of each promise against its sender's disk."""
+    """Records every vote, and checks each vote and acknowledgement against its sender's disk."""
 
     __slots__ = ("_checks", "_processes", "_votes")
 
     def __init__(self, processes: Mapping[NodeId, Process]) -> None:
-        """`processes` are all nodes there will ever be."""
+        """Takes the mapping of all nodes, including those added later."""
         self._processes = processes
         self._votes: dict[tuple[NodeId, int], NodeId] = {}
         self._checks: Mapping[type[Message], Callable[[Any], None]] = {
@@ -40,15 +40,15 @@ class Promises:
         }
 
     def voted(self, voter: NodeId, term: int) -> NodeId | None:
-        """Return whom a node voted for, as far as a vote or candidacy ever left it."""
+        """Returns the candidate that a node voted for, if it ever sent that vote or campaigned."""
         return self._votes.get((voter, term))
 
     def votes_twice(self, voter: NodeId) -> bool:
-        """Whether a node votes for everybody, whatever is known of its votes."""
+        """Returns whether a node votes for everybody, whatever its recorded votes are."""
         return self._processes[voter].lies is Lies.VOTES
 
     def check(self, message: Message) -> None:
-        """Check one of PROMISES at the moment it leaves."""
+        """Checks a message of NEED_DURABILITY at the moment it is sent."""
         self._checks[type(message)](message)
 
     def _candidacy(self, message: VoteRequest) -> None:
@@ -64,10 +64,10 @@ class Promises:
 
     def _gives(self, voter: NodeId, term: int, candidate: NodeId) -> None:
         self._must_be_whole(voter)
-        before = self._votes.setdefault((voter, term), candidate)
-        if before != candidate:
+        previous = self._votes.setdefault((voter, term), candidate)
+        if previous != candidate:
             raise InvariantBroken(
-                "one vote a term", f"{voter} votes for {before} and {candidate} in term {term}"
+                "one vote a term", f"{voter} votes for {previous} and {candidate} in term {term}"
             )
         saved = self._processes[voter].disk.hard_state
         if saved.term < term or (saved.term == term and saved.vote != candidate):

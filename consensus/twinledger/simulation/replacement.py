@@ -1,9 +1,9 @@
-"""Replacement: who lost what it acknowledged comes back under a new id, as a learner at first.
+"""Replacement: a node that lost acknowledged data returns under a new id, first as a learner.
 
-The old id may have voted or acknowledged what its disk no longer shows, so it is never started
-again. Its operator sets up an empty node under an id that nobody ever had and asks the consortium
-to name that one instead. Governance does the rest: the newcomer learns, catches up, then votes, and
-with the same step the old id is removed for ever.
+The old id may have voted or acknowledged entries that its disk no longer holds, so it is never
+started again. Its operator sets up an empty node under an unused id and asks the consortium to name
+that one instead. Governance does the rest: the newcomer joins as a learner, catches up and becomes
+a voter, and the same step removes the old id for ever.
 """
 
 from typing import Final
@@ -24,11 +24,11 @@ from twinledger.simulation.scene import Scene
 
 _CLIENT: Final = (1 << 16) + 1
 _MOST_NODES: Final = 32
-"""More have no place in a NodeSet."""
+"""A NodeSet cannot hold more."""
 
 
 class Replacement:
-    """The operators of damaged nodes."""
+    """Simulates the operators of damaged nodes."""
 
     __slots__ = (
         "_agenda",
@@ -44,7 +44,7 @@ class Replacement:
     )
 
     def __init__(self, scene: Scene, lifecycle: Lifecycle, reference: Machine) -> None:
-        """`reference` applies the true history."""
+        """Takes the `reference` machine, which applies the committed log."""
         self._scene = scene
         self._agenda = scene.agenda
         self._random = scene.random("replacement")
@@ -55,21 +55,21 @@ class Replacement:
         self._reference = reference
         self._sequence = 0
         self._open: dict[int, int] = {}
-        """Who is to be replaced by whom, by number."""
+        """The number of each damaged node's replacement; -1 until it is set up."""
 
     @property
     def done(self) -> bool:
-        """Whether nobody who is damaged waits to be replaced any more."""
+        """Whether no damaged node is waiting to be replaced."""
         return not self._open
 
     def lost(self, process: Process) -> None:
-        """Hear of a node that must never vote again."""
+        """Called with a node that must never vote again; schedules its replacement."""
         if self._knobs.replaces:
             self._open[process.number] = -1
             self._agenda.after(self._pause(), self._replace, process)
 
     def _replace(self, process: Process) -> None:
-        """Start an empty node under a new id, once somebody has the time."""
+        """Starts an empty node under a new id."""
         number = len(self._processes)
         if number >= _MOST_NODES:
             del self._open[process.number]
@@ -81,7 +81,7 @@ class Replacement:
         self._agenda.after(self._pause(), self._insist, process)
 
     def _insist(self, process: Process) -> None:
-        """Ask for the change until the old id is out of the configuration."""
+        """Repeats the request until the old id is out of the configuration."""
         if process.id in self._reference.configuration.members or self._names(process):
             self._ask(process)
             self._agenda.after(self._pause(), self._insist, process)
@@ -98,7 +98,7 @@ class Replacement:
         return governed[-1][1] if governed else next(iter(self._processes.values())).genesis
 
     def _ask(self, process: Process) -> None:
-        """Let whoever leads propose the change, unless it is agreed on already."""
+        """Has a leader propose the change, unless it is already agreed."""
         agreed = self._agreed()
         wanted = self._wanted(agreed, process.number, self._open[process.number])
         leaders = [
@@ -110,7 +110,7 @@ class Replacement:
             self._propose(*self._random.choice(leaders), wanted)
 
     def _wanted(self, agreed: NodeSet, old: int, new: int) -> NodeSet:
-        """Put the new number in the old one's place; leave out who was removed meanwhile."""
+        """Returns the set with `old` replaced by `new`, without nodes removed in the meantime."""
         departed = self._reference.departed
         removed = {n for n in range(len(self._processes)) if name_of(n) in departed}
         voters = {new if number == old else number for number in agreed.voters}

@@ -1,7 +1,8 @@
-"""The replica loop: everything that calls a core, and what is done with what it hands out.
+"""The simulated driver: all calls to a core, and the handling of the work that it returns.
 
-Does in virtual time what the real node's loop does in real time, in the order that `Ready` asks
-for. Between any two of its steps the node may lose power: `moments` says who is told of which.
+It does in virtual time what the real node's loop does in real time, in the order that `Ready`
+requires. The node may lose power between any two steps: `send_hooks` are called after each send and
+may crash it.
 """
 
 from collections.abc import Callable, Mapping
@@ -39,7 +40,7 @@ class Replica:
         depot: Depot,
         failure: Failure,
     ) -> None:
-        """`failure` is told of every disk that gave up."""
+        """Takes `failure`, which is called with every node whose disk fails."""
         self._agenda = scene.agenda
         self._trace = scene.trace
         self._processes = scene.processes
@@ -49,16 +50,16 @@ class Replica:
         self._desk = desk
         self._depot = depot
         self.moments: Moments
-        """Whom to tell that a message of some class left."""
+        """The hook to call after a message of each class was sent."""
         self._failure = failure
         self._reports_unreachable = scene.knobs.reports_unreachable
 
-    # What happens to a node.
+    # Events at a node.
 
     def tick(self, life: Life) -> None:
-        """Let the node's clock tick. A tick that gives nothing to do is no event.
+        """Ticks the node's clock. A tick that produces no work is not counted as an event.
 
-        Nor can it have changed what the observer looks at: a term that rises is to be persisted.
+        Such a tick cannot have changed what the observer checks: a higher term has to be persisted.
         """
         process, number = life
         if process.life != number or process.raft is None:
@@ -80,7 +81,7 @@ class Replica:
             self.settle(process, raft, ready)
 
     def jump(self, process: Process, ticks: int) -> None:
-        """Let the node's clock jump ahead."""
+        """Makes the node's clock jump ahead."""
         raft = process.raft
         if raft is None or process.paused:
             return
@@ -90,7 +91,7 @@ class Replica:
         self.settle(process, raft)
 
     def deliver(self, message: Message) -> None:
-        """Hand a message to a core that runs."""
+        """Hands a message to its recipient's core, if that is running."""
         process = self._processes[message.recipient]
         raft = process.raft
         if raft is None:
@@ -107,7 +108,7 @@ class Replica:
         self.settle(process, raft)
 
     def hung_up(self, process: Process, peer: NodeId) -> None:
-        """Tell a node that the connection over which a peer sends to it broke."""
+        """Notifies a node that a peer's connection to it broke."""
         raft = process.raft
         if raft is None or process.paused:
             return
@@ -116,7 +117,7 @@ class Replica:
         self.settle(process, raft)
 
     def request(self, process: Process, operation: Operation, attempt: int) -> None:
-        """Hand a client's wish to a node that runs; elsewhere it is lost."""
+        """Hands a client's request to a node; it is lost if the node is down or paused."""
         raft = process.raft
         if raft is None or process.paused:
             return
@@ -125,7 +126,7 @@ class Replica:
         self.settle(process, raft)
 
     def settle(self, process: Process, raft: Raft, ready: Ready | None = None) -> None:
-        """Do all the core wants done, `ready` first, until it wants nothing or the node is down."""
+        """Does the core's work, `ready` first, until there is none or the node is down."""
         try:
             ready = ready or raft.ready()
             while ready is not None:
@@ -150,49 +151,49 @@ class Replica:
         )
 
     def _do(self, process: Process, raft: Raft, ready: Ready) -> bool:
-        """Do what one Ready asks for. Return whether the core was told of something since."""
-        told = False
+        """Processes one Ready. Returns whether the core was called, and so may have more work."""
+        reported = False
         persist = ready.persist
         if persist is None:
             self._observer.check(process, raft)
         else:
             self._write(process, raft, persist)
         if ready.messages:
-            told = self._send(process, raft, ready.messages)
+            reported = self._send(process, raft, ready.messages)
         if persist is not None and process.raft is raft:
-            told |= self._sync_later(process, raft, persist)
+            reported |= self._sync_later(process, raft, persist)
         if ready.committed and process.raft is raft:
-            told |= self._apply_later(process, raft, ready.committed)
+            reported |= self._apply_later(process, raft, ready.committed)
         if (ready.reads or ready.aborted_reads) and process.raft is raft:
             self._desk.reads(process, ready)
         if ready.snapshot is not None and process.raft is raft:
             self._depot.fetch(process, ready.snapshot)
-        return told and process.raft is raft
+        return reported and process.raft is raft
 
     def _send(self, process: Process, raft: Raft, messages: tuple[Message, ...]) -> bool:
-        """Send until the node is down. Return whether the core was told of a lost link."""
-        told = False
+        """Sends messages until the node is down. Returns whether the core got `unreachable`."""
+        reported = False
         for message in messages:
             kind = type(message)
             if kind in PROMISES:
                 self._promises.check(message)
-            stands = self._network.send(message)
-            if not stands and self._reports_unreachable:
+            connected = self._network.send(message)
+            if not connected and self._reports_unreachable:
                 raft.unreachable(message.recipient)
-                told = True
+                reported = True
             if kind in self.moments:
                 self.moments[kind](process, message)
                 if process.raft is not raft:
                     break
-        return told
+        return reported
 
     # Persisting.
 
     def _write(self, process: Process, raft: Raft, persist: Persist) -> None:
-        """Write, and check what the core decided.
+        """Writes a persist and checks the core's decisions.
 
-        A follower's decisions rest on what it writes now. A leader counted before it appended what
-        it hands out, a configuration perhaps.
+        A follower's decisions depend on what it writes now, so it is checked afterwards. A leader
+        counted before it appended these entries, perhaps a configuration, so it is checked first.
         """
         leads = raft.role is LEADER
         if leads:
@@ -203,7 +204,7 @@ class Replica:
             self._observer.check(process, raft)
 
     def _sync_later(self, process: Process, raft: Raft, persist: Persist) -> bool:
-        """Ask for a sync, or report a persist that needs none. Return whether it was reported."""
+        """Schedules a sync, or reports a persist that needs none. Returns whether it reported."""
         now = self._agenda.now
         if not persist.must_sync and not process.unreported:
             raft.persisted(persist.sequence)
@@ -246,7 +247,7 @@ class Replica:
     # Applying.
 
     def _apply_later(self, process: Process, raft: Raft, page: tuple[Entry, ...]) -> bool:
-        """Apply a page, now or after a while. Return whether it is done."""
+        """Applies a page, now or after a delay. Returns whether it is done."""
         duration = process.apply_time()
         if duration:
             process.applying = True

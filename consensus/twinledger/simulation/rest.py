@@ -1,4 +1,4 @@
-"""When a mended world has come to rest, and what must be true of it then."""
+"""Convergence in the liveness phase: when it is reached, and what must be true then."""
 
 from twinledger.consensus import Configuration, Role
 from twinledger.simulation.broken import InvariantBroken
@@ -12,11 +12,11 @@ from twinledger.simulation.replacement import Replacement
 from twinledger.simulation.scene import Scene
 
 PATIENCE_ELECTIONS = 200
-"""Coming to rest may take this many election timeouts, and the time to carry a whole log."""
+"""Convergence may take this many election timeouts, plus the time to replicate a whole log."""
 
 
 class Rest:
-    """The end of a world, as it must be."""
+    """Detects and checks the final state of a world."""
 
     __slots__ = ("_clients", "_history", "_reference", "_replacement", "_scene")
 
@@ -28,7 +28,7 @@ class Rest:
         replacement: Replacement,
         reference: Machine,
     ) -> None:
-        """`reference` applies the true history."""
+        """Takes the `reference` machine, which applies the committed log."""
         self._scene = scene
         self._history = history
         self._clients = clients
@@ -36,10 +36,10 @@ class Rest:
         self._reference = reference
 
     def patience_us(self) -> int:
-        """Return how long the world may take to come to rest.
+        """Returns how long the world may take to converge.
 
-        A small window makes it long to carry a log: first to a majority, then to a newcomer that
-        this majority let in; and each may begin anew after an election.
+        With a small window it takes long to replicate a log: first to a majority, then to a
+        newcomer that this majority admitted. Each of the two may restart after an election.
         """
         knobs, processes = self._scene.knobs, self._scene.processes.values()
         longest = max(process.disk.written.last_index() for process in processes)
@@ -47,7 +47,7 @@ class Rest:
 
     @property
     def reached(self) -> bool:
-        """Whether every whole member agrees with one leader, and no client waits."""
+        """Whether every healthy member agrees with one leader, and no client is waiting."""
         if not (self._clients.idle and self._replacement.done):
             return False
         cores = [process.raft for process in self._scene.processes.values()]
@@ -68,13 +68,13 @@ class Rest:
         ]
 
     def check(self) -> None:
-        """Check what holds of every world at rest.
+        """Checks the invariants of a converged world.
 
-        Every acknowledged write is on every whole node, and what clients saw can be explained
-        without knowing anything of logs.
+        Every acknowledged write is on every healthy node, and the clients' history is linearizable
+        without reference to the log.
 
         Raises:
-            InvariantBroken: one of the two does not hold.
+            InvariantBroken: one of the two is violated.
         """
         for process in self._whole_members(self._reference.configuration):
             for name in self._history.acknowledged:
@@ -89,7 +89,7 @@ class Rest:
             )
 
     def missing(self) -> str:
-        """Return, for a person, how things stand while the world has not come to rest."""
+        """Returns a readable description of the state of a world that has not converged."""
         states = [_state(process) for process in self._scene.processes.values()]
         waiting = "" if self._clients.idle else "; clients wait"
         waiting += "" if self._replacement.done else "; a damaged node is not replaced"

@@ -1,4 +1,4 @@
-"""Run a world by its seed."""
+"""The entry point: runs the world of a seed."""
 
 import time
 from collections.abc import Callable, Mapping
@@ -13,38 +13,38 @@ from twinledger.simulation.trace import Listener
 from twinledger.simulation.world import World
 
 _PROMISED_ALWAYS: Final = frozenset({"terms", "leaders", "liveness"})
-"""Invariants that hold whatever one voter lies about. No core raises either."""
+"""Invariants that hold whatever one voter lies about. No core may raise an error either."""
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What a sound run amounted to."""
+    """The statistics of a successful run."""
 
     seed: int
     nodes: int
     events: int
-    """Of both phases. An idle tick is none."""
+    """The events of both phases. Idle ticks are not counted."""
     virtual_seconds: float
     commits: int
     elections: int
-    """Won, that is: terms that had a leader."""
+    """The number of terms that had a leader."""
     crashes: int
     acknowledged: int
     faults: Mapping[str, int]
-    """By name."""
+    """The number of injected faults, by name."""
     trace_hash: str
     """Equal for every run of this seed."""
     cpu_seconds: float = field(compare=False)
     wall_seconds: float = field(compare=False)
-    """What the run took. Measured around the world, which never learns of it."""
+    """The duration of the run. Measured outside the world, so it cannot affect the run."""
 
     @property
     def rate(self) -> float:
-        """Events a second of CPU time."""
+        """Events per second of CPU time."""
         return self.events / max(self.cpu_seconds, 1e-9)
 
     def line(self) -> str:
-        """Return the run in one line."""
+        """Returns a one-line summary."""
         return (
             f"seed {self.seed}: {self.events} events, {self.virtual_seconds:.1f} virtual s, "
             f"{self.commits} commits, {self.elections} elections, {self.crashes} crashes, "
@@ -64,19 +64,19 @@ def run(
     liar: Lies = Lies.NOTHING,
     **knobs: Any,
 ) -> Result:
-    """Run one world.
+    """Runs one world.
 
     Args:
-        seed: decides everything.
-        nodes: how many there are.
+        seed: determines the whole run.
+        nodes: the number of voters at genesis.
         events: length of the safety phase; the liveness phase comes on top.
-        progress: told the count of events, every thousand.
-        listener: told every event in one line; makes the run much slower.
-        liar: what one of the nodes lies about.
-        knobs: settings to use instead of those the seed draws.
+        progress: called with the number of events, every thousand.
+        listener: called with one line for every event; makes the run much slower.
+        liar: the extent of one node's lies.
+        knobs: settings to use instead of those that the seed draws.
 
     Raises:
-        InvariantBroken: the world was not sound. Its `story` says what is needed to replay it.
+        InvariantBroken: an invariant was violated. Its `report` has what is needed to replay it.
     """
     cpu, wall = time.process_time(), time.monotonic()
     drawn = draw_knobs(seed)
@@ -100,10 +100,10 @@ def run(
 
 
 def _may_be_undone(scene: Scene, broken: InvariantBroken) -> bool:
-    """Whether one voter that lies about its votes and its log can do this to honest nodes.
+    """Returns whether one voter that lies about its votes and its log can cause this violation.
 
-    Any two quorums of an odd number of voters may have nobody in common but the liar. Then what is
-    only committed can be undone, and the world has no true history any more: it ends there.
+    With an odd number of voters, two quorums may share only the liar. Committed entries can then be
+    undone, so there is no single committed log any more and the run ends.
     """
     odd = len(scene.genesis.voters) % 2 == 1
     return odd and scene.knobs.liar is Lies.VOTES and broken.name not in _PROMISED_ALWAYS

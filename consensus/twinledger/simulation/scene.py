@@ -1,4 +1,4 @@
-"""What every part of one world shares: its seed and knobs, its time, its nodes, what happened."""
+"""The state that all components of one world share: seed, knobs, time, nodes and trace."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ from twinledger.simulation.trace import Listener, Trace
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """Everything there is before anybody acts."""
+    """The shared state of one world."""
 
     seed: int
     knobs: Knobs
@@ -25,23 +25,23 @@ class Scene:
     processes: dict[NodeId, Process]
     """All nodes there ever were, by id, in the order of their numbers."""
     faults: Counter[str]
-    """How often each fault befell somebody, by name."""
+    """How often each fault was injected, by name."""
     genesis: NodeSet
     configuration: Configuration
-    """The first, of those who vote at genesis."""
+    """The configuration at genesis."""
 
     @property
     def liar(self) -> NodeId | None:
-        """The one member that lies, if the knobs want one: the last of genesis."""
+        """The member that lies, if the knobs ask for one: the last voter of genesis."""
         nobody = self.knobs.liar is Lies.NOTHING
         return None if nobody else name_of(max(self.genesis.voters))
 
     def random(self, part: str) -> Random:
-        """Return a part's own source of chance."""
+        """Returns a component's own random source."""
         return source(self.seed, part)
 
     def add_node(self) -> Process:
-        """Set up one more node that has never run, under an id that nobody ever had."""
+        """Creates a node that has never run, under an unused id."""
         number = len(self.processes)
         process = Process(
             number, name_of(number), self.genesis, self.configuration, self.knobs, self.seed
@@ -53,7 +53,7 @@ class Scene:
 
 
 def set_scene(seed: int, nodes: int, knobs: Knobs, listener: Listener | None) -> Scene:
-    """Return a scene with so many voters, and the spares that the knobs name."""
+    """Returns a context with this many voters, and the spares that the knobs name."""
     names = sorted(name_of(number) for number in range(nodes))
     scene = Scene(
         seed,

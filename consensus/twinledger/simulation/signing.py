@@ -1,4 +1,4 @@
-"""Signatures of a world without cryptography: each node has a secret, and everybody keeps it."""
+"""Cheap stand-ins for signatures: a hash keyed with the node's id, which no other node forges."""
 
 import hashlib
 from dataclasses import dataclass
@@ -8,20 +8,20 @@ from twinledger.consensus import NodeId
 
 @dataclass(frozen=True, slots=True)
 class SimulatedSignatures:
-    """What one node signs and verifies with. Whoever lies signs only as itself."""
+    """Signs and verifies for one node. Even a liar signs only as itself."""
 
     node: NodeId
 
     def sign(self, statement: bytes) -> bytes:
-        """Return this node's signature."""
+        """Returns this node's signature."""
         return _signature(self.node, statement)
 
     def verify(self, node: NodeId, statement: bytes, signature: bytes) -> bool:
-        """Whether a node signed this."""
+        """Returns whether a node signed this."""
         return signature == _signature(node, statement)
 
     def owner(self, node: NodeId) -> str:
-        """Return whose node it is: everybody has one here."""
+        """Returns the node itself: every node has its own owner here."""
         return node
 
 

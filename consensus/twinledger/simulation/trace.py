@@ -1,12 +1,12 @@
-"""What happened: the count of events, their hash, and the last of them in words.
+"""The trace of a run: the number of events, their hash, and the last events as text.
 
-The grammar of a line, the same for every event:
+Every line has the same grammar:
 
     TIME NODE VERB NAME=VALUE ...
 
-TIME is virtual seconds with six digits, NODE a node's id or `-` for the world, and a message's
-fields stand in the order of its class. A line is written only when somebody reads it; the hash runs
-over numbers, because text would cost more than the core itself.
+TIME is virtual seconds with six decimals, NODE is a node's id or `-` for the world, and a message's
+fields appear in the order of its class. A line is formatted only when it is read. The hash is over
+numbers, because formatting text would cost more than the core itself.
 """
 
 from collections import deque
@@ -30,7 +30,7 @@ class Trace:
     __slots__ = ("_hasher", "_last", "_listener", "_numbers", "count")
 
     def __init__(self, listener: Listener | None = None) -> None:
-        """`listener` is given every line as it happens; it makes the world several times slower."""
+        """Takes a `listener` for every line, which makes the run several times slower."""
         self.count = 0
         self._last: deque[tuple[int, str, str, Any]] = deque(maxlen=_KEPT)
         self._numbers: list[int] = []
@@ -38,7 +38,7 @@ class Trace:
         self._listener = listener
 
     def note(self, time_us: int, node: str, verb: str, subject: Any = None) -> None:
-        """Count one event. `subject` is a message, a mapping of values, or nothing."""
+        """Records one event. `subject` is a message, a mapping of values, or None."""
         self.count += 1
         event = (time_us, node, verb, subject)
         self._last.append(event)
@@ -46,9 +46,9 @@ class Trace:
             self._listener(line(event))
 
     def mark(self, *numbers: int) -> None:
-        """Add what an event left behind to the hash."""
+        """Adds the state after an event to the hash."""
         self._numbers.extend(numbers)
-        # Numbers wait in a plain list: it grows several times faster than an array does.
+        # The numbers are buffered in a plain list, which grows several times faster than an array.
         if len(self._numbers) > _HASH_BLOCK:
             self._absorb()
 
@@ -57,17 +57,17 @@ class Trace:
         self._numbers.clear()
 
     def hash(self) -> str:
-        """Return the hash over everything marked so far."""
+        """Returns the hash over everything marked so far."""
         self._absorb()
         return self._hasher.hexdigest()
 
     def last(self) -> list[str]:
-        """Return the lines of the last events."""
+        """Returns the lines of the last events."""
         return [line(event) for event in self._last]
 
 
 def line(event: tuple[int, str, str, Any]) -> str:
-    """Return one event in the grammar of this module."""
+    """Returns one event in the grammar of this module."""
     time_us, node, verb, subject = event
     words = " ".join(f"{name}={_value(value)}" for name, value in _pairs(subject))
     return f"{time_us / 1_000_000:.6f} {node} {verb} {words}".rstrip()

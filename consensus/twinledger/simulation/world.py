@@ -1,8 +1,7 @@
-"""One world: everything put together, and the two phases of its life.
+"""One world: the assembly of all components, and the two phases of a run.
 
-Safety phase: faults of every kind, for as many events as were asked for; bad things must not
-happen. Liveness phase: everything is mended and everyone started; then good things must happen,
-soon.
+Safety phase: faults of every kind, for the requested number of events; no invariant may break.
+Liveness phase: all faults are healed and all nodes started; the cluster must converge in time.
 """
 
 from collections.abc import Callable
@@ -36,7 +35,7 @@ from twinledger.simulation.trace import Listener
 _PROGRESS_EVENTS = 1_000
 _STRIDE = 100
 _QUIET_STRIDES = 2_000
-"""So much virtual life without a single event is the end of it."""
+"""After this many strides without a single event, the world counts as stuck."""
 
 
 class World:
@@ -45,7 +44,7 @@ class World:
     def __init__(
         self, seed: int, nodes: int, knobs: Knobs, listener: Listener | None = None
     ) -> None:
-        """Build a world in which nothing has happened yet."""
+        """Builds a world in which nothing has happened yet."""
         self.scene = set_scene(seed, nodes, knobs, listener)
         promises = Promises(self.scene.processes)
         reference = Machine(self.scene.configuration)
@@ -57,7 +56,7 @@ class World:
         self.rest = Rest(self.scene, self.history, self.clients, self.replacement, reference)
 
     def _build_nodes(self, promises: Promises) -> None:
-        """Build what runs nodes and lets them talk."""
+        """Builds the components that run and connect the nodes."""
         scene, desk = self.scene, Desk(self._reply, self.scene.knobs.payload_bytes)
         self.network = Network(scene)
         self.lifecycle = Lifecycle(scene, self.observer)
@@ -74,7 +73,7 @@ class World:
         self.depot.settle = self.replica.settle
 
     def _build_enemies(self, reference: Machine) -> None:
-        """Build what hurts nodes, and who puts new ones in their place."""
+        """Builds the fault injectors, and the operators who replace damaged nodes."""
         self.replacement = Replacement(self.scene, self.lifecycle, reference)
         self.lifecycle.lost = self.replacement.lost
         self.nemesis = Nemesis(self.scene, self.network, self.lifecycle, reference)
@@ -82,7 +81,7 @@ class World:
         self.replica.moments = self.ambush.strikes
 
     def begin(self) -> None:
-        """Start every node for the first time."""
+        """Starts every node for the first time."""
         for process in self.scene.processes.values():
             process.retired = process.id == self.scene.liar and not self.scene.knobs.liar_has_log
             self.lifecycle.start(process)
@@ -96,29 +95,29 @@ class World:
     # The two phases.
 
     def live_dangerously(self, events: int, progress: Callable[[int], None] | None) -> None:
-        """Run the safety phase, to within a stride of so many events.
+        """Runs the safety phase for this many events, give or take a stride.
 
         Raises:
-            InvariantBroken: an invariant was, or nothing happens any more.
+            InvariantBroken: an invariant was violated, or nothing happens any more.
         """
         trace, step = self.scene.trace, self.scene.agenda.step
-        told = quiet = 0
+        reported = quiet = 0
         while trace.count < events:
-            before = trace.count
+            previous = trace.count
             step(_STRIDE)
-            quiet = quiet + 1 if trace.count == before else 0
+            quiet = quiet + 1 if trace.count == previous else 0
             if quiet > _QUIET_STRIDES:
                 why = self.rest.missing()
                 raise InvariantBroken("liveness", f"nothing happens any more; {why}")
-            if progress is not None and trace.count - told >= _PROGRESS_EVENTS:
-                told = trace.count
-                progress(told)
+            if progress is not None and trace.count - reported >= _PROGRESS_EVENTS:
+                reported = trace.count
+                progress(reported)
 
     def recover(self) -> None:
-        """Run the liveness phase.
+        """Runs the liveness phase.
 
         Raises:
-            InvariantBroken: the world did not come to rest in time.
+            InvariantBroken: the world did not converge in time.
         """
         self.nemesis.stop()
         self.ambush.stop()
@@ -138,7 +137,7 @@ class World:
         self.rest.check()
 
     def _retire_removed(self) -> None:
-        """Switch off everyone whose removal is committed: operators do, sooner or later."""
+        """Switches off every node whose removal is committed, as its operator eventually would."""
         for node in self.observer.reference.departed:
             if not self.scene.processes[node].retired:
                 self.lifecycle.retire(self.scene.processes[node])
