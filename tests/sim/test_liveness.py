@@ -8,9 +8,9 @@ import pytest
 
 from twinledger.simulation import InvariantBroken, Knobs, draw_knobs, run
 from twinledger.simulation.clients import Clients
+from twinledger.simulation.context import set_scene
 from twinledger.simulation.history import History
 from twinledger.simulation.machine import Machine
-from twinledger.simulation.scene import set_scene
 
 NARROW: dict[str, Any] = {
     "election_ticks": 6,

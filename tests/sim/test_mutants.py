@@ -13,10 +13,10 @@ from twinledger.consensus import HardState, Index, committing, following
 from twinledger.consensus.raft import Raft
 from twinledger.simulation import InvariantBroken, run
 from twinledger.simulation.disk import Disk, Mark
-from twinledger.simulation.electorate import Electorate
+from twinledger.simulation.durability_checks import Promises
 from twinledger.simulation.journal import Journal
+from twinledger.simulation.membership_checks import Electorate
 from twinledger.simulation.observer import Observer
-from twinledger.simulation.promises import Promises
 from twinledger.simulation.replica import Replica
 
 from .edits import edit

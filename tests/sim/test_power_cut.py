@@ -15,8 +15,8 @@ from twinledger.consensus import (
     make_entry,
 )
 from twinledger.consensus.configuration import Configuration
-from twinledger.simulation.chance import source
 from twinledger.simulation.disk import Disk, DiskFullError, StoreDamagedError
+from twinledger.simulation.randomness import source
 
 from .edits import edit
 

@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from twinledger.consensus import configuration
-from twinledger.simulation import draw_knobs, electorate
-from twinledger.simulation.broken import InvariantBroken
+from twinledger.simulation import draw_knobs
+from twinledger.simulation import membership_checks as electorate
 from twinledger.simulation.disk import Disk
+from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.nemesis import Nemesis
 from twinledger.simulation.process import Process

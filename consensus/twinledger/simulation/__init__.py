@@ -25,7 +25,7 @@ Read in this order:
 - the whole: world, runner (the entry point)
 """
 
-from twinledger.simulation.broken import InvariantBroken
+from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.knobs import Knobs, Lies, draw_knobs
 from twinledger.simulation.runner import Result, run
 

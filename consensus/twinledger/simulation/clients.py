@@ -10,10 +10,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from twinledger.consensus import NodeId
-from twinledger.simulation.desk import Answer
+from twinledger.simulation.context import Scene
 from twinledger.simulation.history import History
 from twinledger.simulation.machine import Action, Operation, OperationId, operation_id
-from twinledger.simulation.scene import Scene
+from twinledger.simulation.requests import Answer
 
 Request = Callable[[NodeId, Operation, int], None]
 _LOSS = 0.02

@@ -11,8 +11,8 @@ from random import Random
 from typing import NamedTuple
 
 from twinledger.consensus import HardState, Index, Persist, Snapshot, Term
-from twinledger.simulation.chance import happens
 from twinledger.simulation.journal import Journal
+from twinledger.simulation.randomness import happens
 
 
 class StoreDamagedError(Exception):

@@ -8,7 +8,7 @@ that index.
 
 from dataclasses import dataclass
 
-from twinledger.simulation.broken import InvariantBroken
+from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.machine import Action, Machine, Operation, OperationId, Outcome
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from twinledger.consensus import Entry, Index, Snapshot, Term
-from twinledger.simulation.broken import InvariantBroken
+from twinledger.simulation.errors import InvariantBroken
 
 GENESIS_HASH: Final = b"\x00" * 32
 

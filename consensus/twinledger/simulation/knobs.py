@@ -11,8 +11,8 @@ from random import Random
 from typing import Final
 
 from twinledger.consensus.types import ENTRY_OVERHEAD_BYTES
-from twinledger.simulation.chance import happens, log_uniform, sometimes, source
 from twinledger.simulation.machine import OPERATION_BYTES
+from twinledger.simulation.randomness import happens, log_uniform, sometimes, source
 
 TICK_US: Final = 10_000
 """One core tick on a clock that runs at rate 1."""

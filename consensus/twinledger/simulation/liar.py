@@ -43,11 +43,11 @@ from twinledger.consensus import (
     statement,
 )
 from twinledger.consensus.types import BLOCK, CONFIGURATION, HASH_BYTES, MAX_NUMBER
-from twinledger.simulation.chance import happens, log_uniform
+from twinledger.simulation.context import Scene
 from twinledger.simulation.journal import GENESIS_HASH
 from twinledger.simulation.knobs import TICK_US, Lies
 from twinledger.simulation.network import Network
-from twinledger.simulation.scene import Scene
+from twinledger.simulation.randomness import happens, log_uniform
 from twinledger.simulation.signing import SimulatedSignatures
 
 _FAR: Final = 1_000

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 
 from twinledger.consensus import Configuration, NodeId, Verdict
+from twinledger.simulation.context import Scene
 from twinledger.simulation.disk import StoreDamagedError
 from twinledger.simulation.observer import Observer
 from twinledger.simulation.process import Process
 from twinledger.simulation.replica import Replica
-from twinledger.simulation.scene import Scene
 
 _BRIEFLY_US = 1
 _INSTANT_US = 100

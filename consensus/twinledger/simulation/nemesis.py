@@ -8,14 +8,14 @@ from collections.abc import Sequence
 
 from twinledger.consensus import ConsensusError, Role
 from twinledger.simulation import partitions
-from twinledger.simulation.chance import happens
-from twinledger.simulation.governor import Governor
+from twinledger.simulation.context import Scene
 from twinledger.simulation.knobs import TICK_US
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.machine import Machine
+from twinledger.simulation.membership_workload import Governor
 from twinledger.simulation.network import Link, Network
 from twinledger.simulation.process import Process
-from twinledger.simulation.scene import Scene
+from twinledger.simulation.randomness import happens
 
 
 class Nemesis:

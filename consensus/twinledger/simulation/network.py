@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from math import log
 
 from twinledger.consensus import Message, NodeId
-from twinledger.simulation.scene import Scene
+from twinledger.simulation.context import Scene
 
 Link = tuple[NodeId, NodeId]
 """From sender to recipient. A cut in both directions is two cut links."""

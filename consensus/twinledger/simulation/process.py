@@ -15,11 +15,11 @@ from twinledger.consensus import (
     Verdict,
 )
 from twinledger.consensus.types import FOLLOWER, MAX_NUMBER
-from twinledger.simulation.agenda import Action
-from twinledger.simulation.chance import source
 from twinledger.simulation.disk import Disk
 from twinledger.simulation.knobs import TICK_US, Knobs, Lies
 from twinledger.simulation.machine import Machine, NodeSet, Operation, OperationId
+from twinledger.simulation.randomness import source
+from twinledger.simulation.scheduler import Action
 from twinledger.simulation.signing import SimulatedSignatures
 
 

@@ -9,6 +9,7 @@ a voter, and the same step removes the old id for ever.
 from typing import Final
 
 from twinledger.consensus import ConsensusError, Raft, Role
+from twinledger.simulation.context import Scene
 from twinledger.simulation.governance import name_of
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.machine import (
@@ -20,7 +21,6 @@ from twinledger.simulation.machine import (
     operation_id,
 )
 from twinledger.simulation.process import Process
-from twinledger.simulation.scene import Scene
 
 _CLIENT: Final = (1 << 16) + 1
 _MOST_NODES: Final = 32

@@ -11,16 +11,16 @@ from typing import Any
 from twinledger.consensus import Entry, Message, NodeId, Persist, Raft, Ready
 from twinledger.consensus.types import LEADER
 from twinledger.simulation import governance
-from twinledger.simulation.depot import Depot
-from twinledger.simulation.desk import Desk
+from twinledger.simulation.context import Scene
 from twinledger.simulation.disk import DiskFullError
+from twinledger.simulation.durability_checks import PROMISES, Promises
 from twinledger.simulation.journal import DamagedEntryError
 from twinledger.simulation.machine import Operation
 from twinledger.simulation.network import Network
 from twinledger.simulation.observer import Observer
 from twinledger.simulation.process import Process
-from twinledger.simulation.promises import PROMISES, Promises
-from twinledger.simulation.scene import Scene
+from twinledger.simulation.requests import Desk
+from twinledger.simulation.snapshots import Depot
 
 Life = tuple[Process, int]
 Moments = Mapping[type[Message], Callable[[Process, Any], None]]

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from twinledger.consensus import InvariantViolation
-from twinledger.simulation.broken import InvariantBroken
+from twinledger.simulation.context import Scene
+from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.knobs import Lies, draw_knobs, with_liar
-from twinledger.simulation.scene import Scene
 from twinledger.simulation.trace import Listener
 from twinledger.simulation.world import World
 

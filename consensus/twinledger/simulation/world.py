@@ -9,27 +9,27 @@ from collections.abc import Callable
 from twinledger.consensus import (
     NodeId,
 )
-from twinledger.simulation.allegiance import Allegiance
-from twinledger.simulation.ambush import Ambush
-from twinledger.simulation.broken import InvariantBroken
 from twinledger.simulation.clients import Clients
-from twinledger.simulation.depot import Depot
-from twinledger.simulation.desk import Answer, Desk
-from twinledger.simulation.electorate import Electorate
+from twinledger.simulation.context import set_scene
+from twinledger.simulation.convergence import Rest
+from twinledger.simulation.durability_checks import Promises
+from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.governance import judge
 from twinledger.simulation.history import History
 from twinledger.simulation.knobs import TICK_US, Knobs
 from twinledger.simulation.liar import Liar
+from twinledger.simulation.liar_checks import Allegiance
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.machine import Machine, Operation, OperationId
+from twinledger.simulation.membership_checks import Electorate
 from twinledger.simulation.nemesis import Nemesis
 from twinledger.simulation.network import Network
 from twinledger.simulation.observer import Observer
-from twinledger.simulation.promises import Promises
 from twinledger.simulation.replacement import Replacement
 from twinledger.simulation.replica import Replica
-from twinledger.simulation.rest import Rest
-from twinledger.simulation.scene import set_scene
+from twinledger.simulation.requests import Answer, Desk
+from twinledger.simulation.snapshots import Depot
+from twinledger.simulation.targeted_faults import Ambush
 from twinledger.simulation.trace import Listener
 
 _PROGRESS_EVENTS = 1_000

@@ -25,8 +25,8 @@ from twinledger.consensus import (
     make_entry,
 )
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.simulation.chance import source
 from twinledger.simulation.disk import Disk, StoreDamagedError
+from twinledger.simulation.randomness import source
 from twinledger.storage.log.store import LogStore
 
 

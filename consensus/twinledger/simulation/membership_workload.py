@@ -5,7 +5,6 @@ from random import Random
 from typing import Final
 
 from twinledger.consensus import NodeId
-from twinledger.simulation.chance import happens
 from twinledger.simulation.knobs import Knobs
 from twinledger.simulation.machine import (
     GOVERNMENT,
@@ -16,6 +15,7 @@ from twinledger.simulation.machine import (
     operation_id,
 )
 from twinledger.simulation.process import Process
+from twinledger.simulation.randomness import happens
 
 _CLIENT: Final = 1 << 16
 _FEWEST_VOTERS: Final = 3

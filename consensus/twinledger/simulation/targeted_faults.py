@@ -9,10 +9,10 @@ from collections.abc import Callable
 from typing import Any
 
 from twinledger.consensus import Append, AppendAccepted, Message, VoteRequest, VoteResponse
+from twinledger.simulation.context import Scene
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.nemesis import Nemesis
 from twinledger.simulation.process import Process
-from twinledger.simulation.scene import Scene
 
 
 class Ambush:

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from random import Random
 
 from twinledger.consensus import Configuration, NodeId
-from twinledger.simulation.agenda import Agenda
-from twinledger.simulation.chance import source
 from twinledger.simulation.governance import name_of
 from twinledger.simulation.knobs import Knobs, Lies
 from twinledger.simulation.machine import NodeSet
 from twinledger.simulation.process import Process
+from twinledger.simulation.randomness import source
+from twinledger.simulation.scheduler import Agenda
 from twinledger.simulation.trace import Listener, Trace
 
 

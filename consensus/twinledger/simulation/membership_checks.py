@@ -12,9 +12,9 @@ one is caught.
 from twinledger.consensus import Configuration, Entry, NodeId, Persist, Raft
 from twinledger.consensus.configuration import MAX_REMOVED
 from twinledger.consensus.types import CONFIGURATION
-from twinledger.simulation.broken import InvariantBroken
+from twinledger.simulation.durability_checks import Promises
+from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.process import Process
-from twinledger.simulation.promises import Promises
 
 Places = list[tuple[int, Configuration]]
 

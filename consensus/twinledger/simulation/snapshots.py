@@ -9,12 +9,12 @@ from collections.abc import Callable
 from struct import Struct
 
 from twinledger.consensus import Index, Raft, Snapshot, SnapshotToInstall, Term
-from twinledger.simulation.chance import happens
+from twinledger.simulation.context import Scene
 from twinledger.simulation.machine import Machine
 from twinledger.simulation.network import Network
 from twinledger.simulation.observer import Observer
 from twinledger.simulation.process import Process
-from twinledger.simulation.scene import Scene
+from twinledger.simulation.randomness import happens
 
 _STATE_HASH = Struct(">q")
 _BAD_CHUNKS = 0.05

@@ -16,7 +16,7 @@ from twinledger.consensus import (
     VoteRequest,
     VoteResponse,
 )
-from twinledger.simulation.broken import InvariantBroken
+from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.knobs import Lies
 from twinledger.simulation.process import Process
 

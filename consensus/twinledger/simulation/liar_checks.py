@@ -10,10 +10,10 @@ only then can the candidate present it.
 from collections.abc import Callable
 
 from twinledger.consensus import Message, NodeId, PreVoteResponse, TimeoutNow, VoteResponse
-from twinledger.simulation.broken import InvariantBroken
+from twinledger.simulation.context import Scene
+from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.liar import Liar
 from twinledger.simulation.process import Process
-from twinledger.simulation.scene import Scene
 
 _Signed = dict[tuple[int, NodeId], set[NodeId]]
 
