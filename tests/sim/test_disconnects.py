@@ -18,7 +18,7 @@ QUIET: dict[str, Any] = {
     "spares": 0,
     "clients": 1,
     "think_mean_us": 500_000,
-    "ambushes": (),
+    "targeted_faults": (),
     "fault_mean_us": 150_000,
 }
 """Nothing goes wrong but what a test adds."""
@@ -38,7 +38,7 @@ def test_without_stickiness_they_would(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_others_learn_that_a_crashed_node_hung_up() -> None:
     lines: list[str] = []
-    crashes = QUIET | {"faults": ("crash-one",), "reports_hang_ups": True}
+    crashes = QUIET | {"faults": ("crash-one",), "reports_disconnects": True}
     run(1, 5, 1_000, listener=lines.append, **crashes)
     (first, crashed), *_ = [
         (place, line.split()[1]) for place, line in enumerate(lines) if " crash " in line

@@ -53,10 +53,10 @@ def fits(order: tuple[Call, ...]) -> bool:
 @st.composite
 def histories(draw: st.DrawFn) -> list[Call]:
     count = draw(st.integers(1, 5))
-    moments = draw(st.permutations(range(2 * count)))
+    send_hooks = draw(st.permutations(range(2 * count)))
     calls = []
     for number in range(count):
-        invoked, returned = sorted(moments[2 * number : 2 * number + 2])
+        invoked, returned = sorted(send_hooks[2 * number : 2 * number + 2])
         action = draw(st.sampled_from(list(Action)[:3]))
         answered = action is Action.READ or draw(st.integers(0, 3)) > 0
         seen, value = draw(st.integers(0, 3)), draw(st.integers(0, 2))
@@ -106,8 +106,8 @@ TWO_LEADERS: dict[str, Any] = {
     "keys": 1,
     "think_mean_us": 10_000,
     "faults": ("partition", "pause"),
-    "ambushes": ("cut-new-leader",),
-    "ambush_chance": 0.5,
+    "targeted_faults": ("cut-new-leader",),
+    "targeted_fault_probability": 0.5,
 }
 """Leaders are cut off, while clients talk to them and to the next ones."""
 

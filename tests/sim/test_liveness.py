@@ -8,7 +8,7 @@ import pytest
 
 from twinledger.simulation import InvariantBroken, Knobs, draw_knobs, run
 from twinledger.simulation.clients import Clients
-from twinledger.simulation.context import set_scene
+from twinledger.simulation.context import create_context
 from twinledger.simulation.history import History
 from twinledger.simulation.machine import Machine
 
@@ -32,7 +32,7 @@ def test_a_narrow_window_is_given_more_time_than_elections_need(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     run(39, 3, 4_000, **NARROW)
-    monkeypatch.setattr(Knobs, "carry_us", lambda _knobs, _entries: 0)
+    monkeypatch.setattr(Knobs, "replication_us", lambda _knobs, _entries: 0)
     with pytest.raises(InvariantBroken, match="liveness"):
         run(39, 3, 4_000, **NARROW)
 
@@ -41,24 +41,24 @@ def test_a_window_of_one_entry_takes_a_round_trip_for_each_and_a_wide_one_does_n
     times = {"latency_floor_us": 100, "latency_mean_us": 900, "sync_mean_us": 10}
     links = {"ordered_links": False, "apply_mean_us": 0, "max_append_bytes": 1 << 20}
     one = replace(draw_knobs(1), **{**NARROW, **times, **links})
-    assert one.carry_us(50) == 50 * 2_010
-    assert replace(one, ordered_links=True).carry_us(50) == 50 * 4_010
+    assert one.replication_us(50) == 50 * 2_010
+    assert replace(one, ordered_links=True).replication_us(50) == 50 * 4_010
     wide = replace(one, max_append_entries=10, max_inflight_messages=5, max_inflight_bytes=1 << 20)
-    assert wide.carry_us(50) == 2_010
+    assert wide.replication_us(50) == 2_010
 
 
 def test_in_the_mended_world_a_client_waits_longer_each_time_it_waited_in_vain() -> None:
-    knobs = replace(draw_knobs(1), clients=1, patience_us=100_000, latency_mean_us=1, spares=0)
-    scene, asked = set_scene(1, 1, knobs, None), list[int]()
-    agenda = scene.agenda
+    knobs = replace(draw_knobs(1), clients=1, timeout_us=100_000, latency_mean_us=1, spares=0)
+    context, asked = create_context(1, 1, knobs, None), list[int]()
+    scheduler = context.scheduler
     clients = Clients(
-        scene,
-        History(Machine(scene.configuration)),
-        lambda _node, _operation, _attempt: asked.append(agenda.now // 100_000),
+        context,
+        History(Machine(context.configuration)),
+        lambda _node, _operation, _attempt: asked.append(scheduler.now // 100_000),
     )
     while not asked:
-        agenda.step()
+        scheduler.step()
     clients.stop()
     while len(asked) < 6:
-        agenda.step()
+        scheduler.step()
     assert [after - before for before, after in pairwise(asked)] == [1, 2, 3, 4, 5]

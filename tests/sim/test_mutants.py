@@ -13,9 +13,9 @@ from twinledger.consensus import HardState, Index, committing, following
 from twinledger.consensus.raft import Raft
 from twinledger.simulation import InvariantBroken, run
 from twinledger.simulation.disk import Disk, Mark
-from twinledger.simulation.durability_checks import Promises
+from twinledger.simulation.durability_checks import DurabilityChecker
 from twinledger.simulation.journal import Journal
-from twinledger.simulation.membership_checks import Electorate
+from twinledger.simulation.membership_checks import MembershipChecker
 from twinledger.simulation.observer import Observer
 from twinledger.simulation.replica import Replica
 
@@ -80,7 +80,7 @@ def disk_that_lies(patch: Patch) -> None:
 
     def lying_sync(disk: Disk, sequence: int) -> None:
         held = Journal()
-        held.become(disk.journal)
+        held.copy_from(disk.journal)
         before[id(disk)] = (disk.hard_state, disk.commit, held, disk._marker)
         sync(disk, sequence)
 
@@ -126,9 +126,9 @@ def test_a_promise_that_is_not_durable_is_seen_as_it_leaves(
 @pytest.fixture
 def unchecked_promises(monkeypatch: Patch) -> None:
     """Leave only what follows from a broken promise, as far as it can be seen."""
-    monkeypatch.setattr(Promises, "check", lambda _promises, _message: None)
+    monkeypatch.setattr(DurabilityChecker, "check", lambda _durability, _message: None)
     monkeypatch.setattr(Observer, "_check_quorum", lambda _observer, _process, _commit: None)
-    monkeypatch.setattr(Electorate, "elected", lambda _electorate, _process, _term: None)
+    monkeypatch.setattr(MembershipChecker, "elected", lambda _membership, _process, _term: None)
 
 
 @pytest.mark.usefixtures("unchecked_promises")
@@ -139,8 +139,8 @@ def test_a_forgotten_vote_elects_two_leaders(mutant: Mutant, monkeypatch: Patch)
         range(100),  # two seldom ask for votes at once: the worse one stands back
         nodes=3,
         faults=("clock-jump", "crash-leader"),
-        ambushes=("crash-after-vote", "rival-candidate"),
-        ambush_chance=0.5,
+        targeted_faults=("crash-after-vote", "rival-candidate"),
+        targeted_fault_probability=0.5,
         besides="liveness",
     )
     assert found == "election safety"
@@ -164,8 +164,8 @@ def test_a_previous_entry_that_is_not_checked_tears_the_logs_apart(monkeypatch: 
         range(40),
         events=2_000,
         faults=("partition", "crash-leader"),
-        ambushes=("cut-new-leader",),
-        ambush_chance=0.5,
+        targeted_faults=("cut-new-leader",),
+        targeted_fault_probability=0.5,
         loss=0.3,
         reads=0.0,
         max_inflight_messages=64,

@@ -45,7 +45,7 @@ def record(disk: Disk, sequence: int, term: int, count: int, *, truncate: int = 
 
 
 def contents(disk: Disk) -> tuple[HardState, list[bytes]]:
-    return disk.hard_state, [entry.hash for entry in disk.journal.kept]
+    return disk.hard_state, [entry.hash for entry in disk.journal.all_entries]
 
 
 def replay(records: list[Persist]) -> tuple[HardState, list[bytes]]:
@@ -62,10 +62,10 @@ steps = st.lists(
 )
 
 
-def run_story(story: list[tuple[int, bool, bool]]) -> tuple[Disk, list[Persist], int]:
+def run_story(report: list[tuple[int, bool, bool]]) -> tuple[Disk, list[Persist], int]:
     """Write records; return the disk, the records, and how many of them were synced."""
     disk, records, synced = Disk(), list[Persist](), 0
-    for sequence, (count, truncates, syncs) in enumerate(story, 1):
+    for sequence, (count, truncates, syncs) in enumerate(report, 1):
         last = disk.written.last_index()
         truncate = last if truncates and last else 0
         records.append(record(disk, sequence, sequence, count, truncate=truncate))
@@ -78,9 +78,9 @@ def run_story(story: list[tuple[int, bool, bool]]) -> tuple[Disk, list[Persist],
 
 @given(steps, st.integers(0, 2**32), st.sampled_from([0.0, 0.5, 1.0]))
 def test_a_power_cut_keeps_everything_synced_and_a_whole_prefix_of_the_rest(
-    story: list[tuple[int, bool, bool]], seed: int, torn: float
+    report: list[tuple[int, bool, bool]], seed: int, torn: float
 ) -> None:
-    disk, records, synced = run_story(story)
+    disk, records, synced = run_story(report)
     disk.cut(source(seed, "cut"), torn)
     disk.recover()
     possible = [replay(records[:kept]) for kept in range(synced, len(records) + 1)]
@@ -89,9 +89,9 @@ def test_a_power_cut_keeps_everything_synced_and_a_whole_prefix_of_the_rest(
 
 @given(steps, st.integers(0, 2**32))
 def test_a_failed_sync_leaves_a_whole_prefix_too(
-    story: list[tuple[int, bool, bool]], seed: int
+    report: list[tuple[int, bool, bool]], seed: int
 ) -> None:
-    disk, records, synced = run_story(story)
+    disk, records, synced = run_story(report)
     disk.fail(source(seed, "fail"))
     disk.recover()
     possible = [replay(records[:kept]) for kept in range(synced, len(records) + 1)]
@@ -106,7 +106,7 @@ def test_a_disk_that_acknowledges_without_syncing_loses_what_it_acknowledged(
     disk.cut(source(1, "cut"), 0.0)
     disk.recover()
     monkeypatch.undo()
-    assert len(disk.journal.kept) < synced
+    assert len(disk.journal.all_entries) < synced
     assert contents(disk) != replay(records)
 
 
@@ -135,7 +135,7 @@ def test_a_lost_file_shows_less_than_the_marker() -> None:
     disk, _, _ = run_story([(2, False, True)])
     disk.cut(source(1, "cut"), 0.0)
     disk.lose()
-    assert disk.ill
+    assert disk.corrupt
     with pytest.raises(StoreDamagedError, match="shorter"):
         disk.recover()
 
@@ -144,7 +144,7 @@ def test_an_empty_disk_is_not_a_damaged_one() -> None:
     disk = Disk()
     disk.cut(source(1, "cut"), 0.0)
     disk.recover()
-    assert not disk.ill
+    assert not disk.corrupt
 
 
 def test_a_full_disk_refuses_a_record_and_keeps_what_it_has() -> None:

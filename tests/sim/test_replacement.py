@@ -9,8 +9,7 @@ from typing import Any
 import pytest
 
 from twinledger.consensus import configuration
-from twinledger.simulation import draw_knobs
-from twinledger.simulation import membership_checks as electorate
+from twinledger.simulation import draw_knobs, membership_checks
 from twinledger.simulation.disk import Disk
 from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.lifecycle import Lifecycle
@@ -32,13 +31,13 @@ START_AGAIN = "self._agenda.after(1_000, self.start, process)"
 def lived(seed: int, nodes: int = 5, events: int = 4_000, **knobs: Any) -> World:
     world = World(seed, nodes, replace(draw_knobs(seed), **{**DAMAGE, **knobs}))
     world.begin()
-    world.live_dangerously(events, None)
-    world.recover()
+    world.run_safety_phase(events, None)
+    world.run_liveness_phase()
     return world
 
 
 def lost(world: World) -> list[Process]:
-    return [process for process in world.scene.processes.values() if process.damaged]
+    return [process for process in world.context.processes.values() if process.damaged]
 
 
 @pytest.mark.parametrize("seeds", [range(710, 716), range(727, 733)])
@@ -51,7 +50,7 @@ def test_whoever_lost_data_is_removed_and_its_successor_learns_before_it_votes(
         history = [each for _, each in world.observer.reference.configurations]
         for old in lost(world):
             assert old.id in history[-1].removed
-        for name in list(world.scene.processes)[5:]:
+        for name in list(world.context.processes)[5:]:
             learned = [place for place, step in enumerate(history) if name in step.learners]
             voted = [place for place, step in enumerate(history) if name in step.voters]
             assert learned[0] < voted[0]
@@ -64,7 +63,7 @@ def test_nothing_depends_on_ids_that_were_removed_long_ago(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Worlds are small: here a configuration remembers one removed id."""
-    for module in (configuration, electorate):
+    for module in (configuration, membership_checks):
         monkeypatch.setattr(module, "MAX_REMOVED", 1)
     forgotten = 0
     for seed in range(727, 739):
@@ -77,7 +76,7 @@ def test_nothing_depends_on_ids_that_were_removed_long_ago(
 def test_without_replacement_the_damaged_stay_away() -> None:
     world = lived(705, replaces=False)
     assert lost(world)
-    assert len(world.scene.processes) == 5
+    assert len(world.context.processes) == 5
     assert all(not process.up for process in lost(world))
 
 

@@ -56,17 +56,17 @@ def test_a_broken_world_tells_seed_knobs_and_last_events(monkeypatch: pytest.Mon
     monkeypatch.setattr(Disk, "sync", lambda _disk, _sequence: None)
     with pytest.raises(InvariantBroken) as found:
         run(7, 5, 2_000)
-    story = str(found.value)
-    assert story.startswith(found.value.name)
-    assert "seed 7, 5 nodes" in story
-    assert "election_ticks=" in story
-    assert 1 <= len(story.split("last events:\n")[1].splitlines()) <= 50
+    report = str(found.value)
+    assert report.startswith(found.value.name)
+    assert "seed 7, 5 nodes" in report
+    assert "election_ticks=" in report
+    assert 1 <= len(report.split("last events:\n")[1].splitlines()) <= 50
 
 
 def test_a_world_in_which_nothing_happens_is_found_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Process, "crash", never_to_return(Process.crash))
     with pytest.raises(InvariantBroken, match="nothing happens any more"):
-        run(7, 3, 50_000, faults=("power-cut",), ambushes=())
+        run(7, 3, 50_000, faults=("power-cut",), targeted_faults=())
 
 
 def never_to_return(crash: Callable[..., None]) -> Callable[..., None]:

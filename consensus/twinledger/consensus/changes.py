@@ -90,7 +90,7 @@ def recovery_configuration(
         BadConfiguration: a voter was a member before, there is no voter, or `record` is empty.
     """
     if not record:
-        raise BadConfiguration("what begins anew says why")
+        raise BadConfiguration("a recovery configuration needs a record")
     goal = _nodes(voters)
     if not set(current.members).isdisjoint(goal):
         raise BadConfiguration("a node that ordered before cannot begin anew")

@@ -28,7 +28,7 @@ def on_offer(core: Core, message: SnapshotOffer) -> None:
 def installed(core: Core, snapshot: Snapshot) -> None:
     """Restarts the log above the installed snapshot."""
     offered = core.offered
-    invariant(offered is not None and offered.snapshot == snapshot, "nobody asked for this")
+    invariant(offered is not None and offered.snapshot == snapshot, "this snapshot was not offered")
     written = not (core.outbox.tickets or core.outbox.after_sync or core.log.has_unstable)
     invariant(written, "a snapshot was installed while writes were outstanding")
     idle = core.log.applying == core.log.applied

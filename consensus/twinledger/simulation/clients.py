@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from twinledger.consensus import NodeId
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.history import History
 from twinledger.simulation.machine import Action, Operation, OperationId, operation_id
 from twinledger.simulation.requests import Answer
@@ -28,25 +28,25 @@ class Client:
     operation: Operation | None = None
     sequence: int = 0
     attempt: int = 0
-    in_vain: int = 0
+    timeouts: int = 0
     """How often it timed out in the liveness phase."""
 
 
 class Clients:
     """All clients."""
 
-    def __init__(self, scene: Scene, history: History, request: Request) -> None:
+    def __init__(self, context: Context, history: History, request: Request) -> None:
         """Starts the clients. `request` hands an operation to a node, if that node is running."""
-        self._agenda = scene.agenda
-        self._random = scene.random("clients")
-        self._knobs = scene.knobs
-        self._nodes = list(scene.processes)
+        self._scheduler = context.scheduler
+        self._random = context.random("clients")
+        self._knobs = context.knobs
+        self._nodes = list(context.processes)
         self._history = history
         self._request = request
         self._stopped = False
         self._clients = [
             Client(number, self._random.choice(self._nodes))
-            for number in range(scene.knobs.clients)
+            for number in range(context.knobs.clients)
         ]
         for client in self._clients:
             self._think(client)
@@ -64,11 +64,11 @@ class Clients:
         """Sends a node's answer to its client."""
         if not self._stopped and self._random.random() < _LOSS:
             return
-        self._agenda.after(self._delay(), self._answered, (name, answer, hint))
+        self._scheduler.after(self._delay(), self._answered, (name, answer, hint))
 
     def _think(self, client: Client) -> None:
         pause = 1 + int(self._random.expovariate(1.0) * self._knobs.think_mean_us)
-        self._agenda.after(pause, self._begin, client)
+        self._scheduler.after(pause, self._begin, client)
 
     def _begin(self, client: Client) -> None:
         if self._stopped:
@@ -94,11 +94,11 @@ class Clients:
             return
         client.attempt += 1
         if self._stopped or self._random.random() >= _LOSS:
-            self._agenda.after(
+            self._scheduler.after(
                 self._delay(), self._arrive, (client.target, operation, client.attempt)
             )
-        patience_us = self._knobs.patience_us * (1 + client.in_vain)
-        self._agenda.after(patience_us, self._give_up, (client, client.attempt))
+        timeout_us = self._knobs.timeout_us * (1 + client.timeouts)
+        self._scheduler.after(timeout_us, self._give_up, (client, client.attempt))
 
     def _arrive(self, request: tuple[NodeId, Operation, int]) -> None:
         self._request(*request)
@@ -108,7 +108,7 @@ class Clients:
         client, attempt = waited
         if client.operation is not None and client.attempt == attempt:
             client.target = self._random.choice(self._nodes)
-            client.in_vain += self._stopped
+            client.timeouts += self._stopped
             self._ask(client)
 
     def _answered(self, message: tuple[OperationId, Answer, NodeId | None]) -> None:
@@ -123,8 +123,8 @@ class Clients:
         else:
             client.target = hint or self._random.choice(self._nodes)
             client.attempt += 1
-            pause = self._knobs.patience_us // 4
-            self._agenda.after(pause, self._ask_again, (client, client.attempt))
+            pause = self._knobs.timeout_us // 4
+            self._scheduler.after(pause, self._ask_again, (client, client.attempt))
 
     def _ask_again(self, refused: tuple[Client, int]) -> None:
         client, attempt = refused

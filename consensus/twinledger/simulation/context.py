@@ -10,17 +10,17 @@ from twinledger.simulation.knobs import Knobs, Lies
 from twinledger.simulation.machine import NodeSet
 from twinledger.simulation.process import Process
 from twinledger.simulation.randomness import source
-from twinledger.simulation.scheduler import Agenda
+from twinledger.simulation.scheduler import Scheduler
 from twinledger.simulation.trace import Listener, Trace
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class Context:
     """The shared state of one world."""
 
     seed: int
     knobs: Knobs
-    agenda: Agenda
+    scheduler: Scheduler
     trace: Trace
     processes: dict[NodeId, Process]
     """All nodes there ever were, by id, in the order of their numbers."""
@@ -52,13 +52,13 @@ class Scene:
         return process
 
 
-def set_scene(seed: int, nodes: int, knobs: Knobs, listener: Listener | None) -> Scene:
+def create_context(seed: int, nodes: int, knobs: Knobs, listener: Listener | None) -> Context:
     """Returns a context with this many voters, and the spares that the knobs name."""
     names = sorted(name_of(number) for number in range(nodes))
-    scene = Scene(
+    context = Context(
         seed,
         knobs,
-        Agenda(),
+        Scheduler(),
         Trace(listener),
         {},
         Counter(),
@@ -66,5 +66,5 @@ def set_scene(seed: int, nodes: int, knobs: Knobs, listener: Listener | None) ->
         Configuration(tuple(names)),
     )
     for _ in range(nodes + knobs.spares):
-        scene.add_node()
-    return scene
+        context.add_node()
+    return context

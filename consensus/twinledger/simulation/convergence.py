@@ -2,7 +2,7 @@
 
 from twinledger.consensus import Configuration, Role
 from twinledger.simulation.clients import Clients
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.history import History
 from twinledger.simulation.knobs import Lies
@@ -11,46 +11,46 @@ from twinledger.simulation.machine import Machine
 from twinledger.simulation.process import Process
 from twinledger.simulation.replacement import Replacement
 
-PATIENCE_ELECTIONS = 200
+TIMEOUT_ELECTIONS = 200
 """Convergence may take this many election timeouts, plus the time to replicate a whole log."""
 
 
-class Rest:
+class Convergence:
     """Detects and checks the final state of a world."""
 
-    __slots__ = ("_clients", "_history", "_reference", "_replacement", "_scene")
+    __slots__ = ("_clients", "_context", "_history", "_reference", "_replacement")
 
     def __init__(
         self,
-        scene: Scene,
+        context: Context,
         history: History,
         clients: Clients,
         replacement: Replacement,
         reference: Machine,
     ) -> None:
         """Takes the `reference` machine, which applies the committed log."""
-        self._scene = scene
+        self._context = context
         self._history = history
         self._clients = clients
         self._replacement = replacement
         self._reference = reference
 
-    def patience_us(self) -> int:
+    def timeout_us(self) -> int:
         """Returns how long the world may take to converge.
 
         With a small window it takes long to replicate a log: first to a majority, then to a
         newcomer that this majority admitted. Each of the two may restart after an election.
         """
-        knobs, processes = self._scene.knobs, self._scene.processes.values()
+        knobs, processes = self._context.knobs, self._context.processes.values()
         longest = max(process.disk.written.last_index() for process in processes)
-        return PATIENCE_ELECTIONS * knobs.election_us + 4 * knobs.carry_us(longest)
+        return TIMEOUT_ELECTIONS * knobs.election_us + 4 * knobs.replication_us(longest)
 
     @property
     def reached(self) -> bool:
         """Whether every healthy member agrees with one leader, and no client is waiting."""
         if not (self._clients.idle and self._replacement.done):
             return False
-        cores = [process.raft for process in self._scene.processes.values()]
+        cores = [process.raft for process in self._context.processes.values()]
         leaders = [raft for raft in cores if raft is not None and raft.role is Role.LEADER]
         if len(leaders) != 1 or leaders[0].configuration.joint:
             return False
@@ -58,11 +58,11 @@ class Rest:
         return all(
             process.raft is not None
             and process.raft.commit == process.raft.last_index == last == process.machine.applied
-            for process in self._whole_members(leaders[0].configuration)
+            for process in self._healthy_members(leaders[0].configuration)
         )
 
-    def _whole_members(self, configuration: Configuration) -> list[Process]:
-        members = [self._scene.processes[node] for node in configuration.members]
+    def _healthy_members(self, configuration: Configuration) -> list[Process]:
+        members = [self._context.processes[node] for node in configuration.members]
         return [
             process for process in members if not process.damaged and process.lies is Lies.NOTHING
         ]
@@ -76,7 +76,7 @@ class Rest:
         Raises:
             InvariantBroken: one of the two is violated.
         """
-        for process in self._whole_members(self._reference.configuration):
+        for process in self._healthy_members(self._reference.configuration):
             for name in self._history.acknowledged:
                 if name not in process.machine.effects:
                     raise InvariantBroken(
@@ -88,9 +88,9 @@ class Rest:
                 "linearizability", f"no order explains what clients saw of register {key}"
             )
 
-    def missing(self) -> str:
+    def describe(self) -> str:
         """Returns a readable description of the state of a world that has not converged."""
-        states = [_state(process) for process in self._scene.processes.values()]
+        states = [_state(process) for process in self._context.processes.values()]
         waiting = "" if self._clients.idle else "; clients wait"
         waiting += "" if self._replacement.done else "; a damaged node is not replaced"
         return "; ".join(states) + waiting

@@ -119,7 +119,7 @@ class Disk:
     def put_back(self, other: "Disk") -> None:
         """Replaces the store's files with those of another disk, but keeps the marker."""
         self.journal = Journal()
-        self.journal.become(other.journal)
+        self.journal.copy_from(other.journal)
         self.hard_state, self.commit = other.hard_state, other.commit
         self.writes = other.writes
 
@@ -129,7 +129,7 @@ class Disk:
         Raises:
             StoreDamagedError: acknowledged data is missing or altered.
         """
-        self.lost |= self.ill
+        self.lost |= self.corrupt
         self._check_acknowledged()
         for persist, whole in self._tail:
             if not whole:
@@ -137,7 +137,7 @@ class Disk:
             self._keep(persist)
         self._tail = []
         self._mark()
-        self.written.become(self.journal)
+        self.written.copy_from(self.journal)
 
     def _mark(self) -> None:
         last = self.journal.last_index()
@@ -158,7 +158,7 @@ class Disk:
         self._marker = Mark(snapshot.index, snapshot.hash, self.writes)
 
     @property
-    def ill(self) -> bool:
+    def corrupt(self) -> bool:
         """Whether the store has lost acknowledged data, detected or not."""
         mark = self._marker
         whole = self.journal.holds(mark.last, mark.hash) and self.writes >= mark.writes

@@ -20,11 +20,13 @@ from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.knobs import Lies
 from twinledger.simulation.process import Process
 
-PROMISES: Final[frozenset[type[Message]]] = frozenset({AppendAccepted, VoteRequest, VoteResponse})
+NEED_DURABILITY: Final[frozenset[type[Message]]] = frozenset(
+    {AppendAccepted, VoteRequest, VoteResponse}
+)
 """The messages that rely on durable state. Others need no check."""
 
 
-class Promises:
+class DurabilityChecker:
     """Records every vote, and checks each vote and acknowledgement against its sender's disk."""
 
     __slots__ = ("_checks", "_processes", "_votes")
@@ -52,18 +54,18 @@ class Promises:
         self._checks[type(message)](message)
 
     def _candidacy(self, message: VoteRequest) -> None:
-        self._gives(message.sender, message.term, message.sender)
+        self._record_vote(message.sender, message.term, message.sender)
 
     def _vote(self, message: VoteResponse) -> None:
         if message.granted:
-            self._gives(message.sender, message.term, message.recipient)
+            self._record_vote(message.sender, message.term, message.recipient)
 
-    def _must_be_whole(self, sender: NodeId) -> None:
+    def _check_not_lost(self, sender: NodeId) -> None:
         if self._processes[sender].disk.lost:
-            raise InvariantBroken("lost ids stay silent", f"{sender} promises again")
+            raise InvariantBroken("lost ids stay silent", f"{sender} votes or acknowledges again")
 
-    def _gives(self, voter: NodeId, term: int, candidate: NodeId) -> None:
-        self._must_be_whole(voter)
+    def _record_vote(self, voter: NodeId, term: int, candidate: NodeId) -> None:
+        self._check_not_lost(voter)
         previous = self._votes.setdefault((voter, term), candidate)
         if previous != candidate:
             raise InvariantBroken(
@@ -76,7 +78,7 @@ class Promises:
             )
 
     def _acknowledgement(self, message: AppendAccepted) -> None:
-        self._must_be_whole(message.sender)
+        self._check_not_lost(message.sender)
         journal, index = self._processes[message.sender].disk.journal, message.index
         if index > journal.last_index():
             raise InvariantBroken(

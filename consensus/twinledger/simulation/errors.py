@@ -12,8 +12,8 @@ class InvariantBroken(Exception):  # noqa: N818 - named as the thing it reports
         super().__init__(f"{name}: {detail}")
         self.name = name
         self.detail = detail
-        self.story = ""
+        self.report = ""
 
     def __str__(self) -> str:
         """Returns the full report, so that any test runner prints it."""
-        return f"{self.name}: {self.detail}\n{self.story}".rstrip()
+        return f"{self.name}: {self.detail}\n{self.report}".rstrip()

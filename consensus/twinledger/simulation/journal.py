@@ -83,8 +83,8 @@ class Journal:
         return self._entries[position]
 
     @property
-    def kept(self) -> list[Entry]:
-        """All entries that are kept. To look at, not to change."""
+    def all_entries(self) -> list[Entry]:
+        """All entries above the base. Must not be modified."""
         return self._entries
 
     def holds(self, index: int, entry_hash: bytes) -> bool:
@@ -116,9 +116,9 @@ class Journal:
         self.base, self.base_term, self.base_hash = snapshot.index, snapshot.term, snapshot.hash
         self.newest_snapshot = snapshot
 
-    def become(self, other: "Journal") -> None:
+    def copy_from(self, other: "Journal") -> None:
         """Copies another journal's content."""
-        self._entries[:] = other.kept
+        self._entries[:] = other.all_entries
         self.base, self.base_term, self.base_hash = other.base, other.base_term, other.base_hash
         self.newest_snapshot = other.newest_snapshot
 

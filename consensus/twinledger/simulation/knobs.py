@@ -39,10 +39,10 @@ FAULTS: Final = (
 )
 """The faults that the nemesis injects at random times."""
 
-_BEYOND_A_LIAR: Final = ("bit-flip", "lost-file", "govern")
+_NOT_WITH_A_LIAR: Final = ("bit-flip", "lost-file", "govern")
 """Faults that remove a voter for long or change the voters; not combined with a liar."""
 
-AMBUSHES: Final = (
+TARGETED_FAULTS: Final = (
     "crash-after-vote",
     "rival-candidate",
     "crash-new-leader",
@@ -88,7 +88,7 @@ class Knobs:
     duplicates: float
     ordered_links: bool
     reports_unreachable: bool
-    reports_hang_ups: bool
+    reports_disconnects: bool
     """Whether nodes learn at once that a node crashed: its connections end with it."""
     # The disks.
     sync_mean_us: int
@@ -110,12 +110,12 @@ class Knobs:
     keys: int
     reads: float
     think_mean_us: int
-    patience_us: int
+    timeout_us: int
     payload_bytes: int
     # The nemesis.
     faults: tuple[str, ...]
-    ambushes: tuple[str, ...]
-    ambush_chance: float
+    targeted_faults: tuple[str, ...]
+    targeted_fault_probability: float
     fault_mean_us: int
     fast_restarts: float
     """The share of fast restarts; the others take up to several election timeouts."""
@@ -128,7 +128,7 @@ class Knobs:
         """The minimum election timeout, adapted to the round-trip time."""
         return max(self.election_ticks, 3 * self.round_trip_ticks // 2) * TICK_US
 
-    def carry_us(self, entries: int) -> int:
+    def replication_us(self, entries: int) -> int:
         """Returns the time needed to replicate this many entries to one node and apply them there.
 
         With a window of one entry, each entry takes a whole round trip; twice as long on ordered
@@ -174,7 +174,7 @@ def draw_knobs(seed: int) -> Knobs:
         duplicates=sometimes(random, (0.01, 0.05, 0.2, 0.5), 0.0, 0.6),
         ordered_links=happens(random, 0.3),
         reports_unreachable=happens(random, 0.5),
-        reports_hang_ups=happens(random, 0.5),
+        reports_disconnects=happens(random, 0.5),
         sync_mean_us=int(log_uniform(random, 10, election_us / 8)),
         torn_tails=random.choice((0.0, 0.5, 1.0)),
         apply_mean_us=sometimes(random, (100, 1_000, 10_000), 0, 0.5),
@@ -186,11 +186,11 @@ def draw_knobs(seed: int) -> Knobs:
         keys=random.choice((1, 2, 4)),
         reads=random.choice((0.0, 0.2, 0.5)),
         think_mean_us=int(log_uniform(random, 100, election_us / 2)),
-        patience_us=int(election_us * random.uniform(0.5, 4)),
+        timeout_us=int(election_us * random.uniform(0.5, 4)),
         payload_bytes=sometimes(random, (64, 200), 0, 0.3),
         faults=faults,
-        ambushes=_draw_names(random, AMBUSHES),
-        ambush_chance=random.choice((0.02, 0.1, 0.3)),
+        targeted_faults=_draw_names(random, TARGETED_FAULTS),
+        targeted_fault_probability=random.choice((0.02, 0.1, 0.3)),
         fault_mean_us=int(election_us * random.choice((1, 2, 4, 8, 16))),
         fast_restarts=random.choice((0.1, 0.5, 0.9)),
         replaces=happens(random, 0.7),
@@ -207,7 +207,7 @@ def _draw_distance(seed: int, election_ticks: int) -> int:
 
 def with_liar(knobs: Knobs, lies: Lies) -> Knobs:
     """Returns the same knobs with a liar, and without disk corruption or membership changes."""
-    faults = tuple(name for name in knobs.faults if name not in _BEYOND_A_LIAR)
+    faults = tuple(name for name in knobs.faults if name not in _NOT_WITH_A_LIAR)
     # A node that acknowledges entries it lacks is told that they are committed, which no honest
     # core survives.
     has_log = knobs.liar_has_log and lies is not Lies.VOTES

@@ -43,7 +43,7 @@ from twinledger.consensus import (
     statement,
 )
 from twinledger.consensus.types import BLOCK, CONFIGURATION, HASH_BYTES, MAX_NUMBER
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.journal import GENESIS_HASH
 from twinledger.simulation.knobs import TICK_US, Lies
 from twinledger.simulation.network import Network
@@ -65,17 +65,17 @@ simulated, so the liar stops by itself.
 class Liar:
     """One member that lies, beside its honest core if it has one."""
 
-    def __init__(self, scene: Scene, network: Network) -> None:
+    def __init__(self, context: Context, network: Network) -> None:
         """Schedules the first lie."""
-        self._scene = scene
-        self._agenda = scene.agenda
-        self._random = scene.random("liar")
+        self._context = context
+        self._scheduler = context.scheduler
+        self._random = context.random("liar")
         self._network = network
-        self._others = [node for node in scene.processes if node != scene.liar]
-        self.node = scene.liar or NodeId("")
+        self._others = [node for node in context.processes if node != context.liar]
+        self.node = context.liar or NodeId("")
         self._signatures = SimulatedSignatures(self.node)
-        self._votes = scene.knobs.liar is Lies.VOTES
-        self._pause_us = log_uniform(self._random, TICK_US / 4, scene.knobs.election_us)
+        self._votes = context.knobs.liar is Lies.VOTES
+        self._pause_us = log_uniform(self._random, TICK_US / 4, context.knobs.election_us)
         self._campaigns = self._random.choice((0.1, 0.5, 1.0))
         """The probability that a lie is followed by the next step of its campaign."""
         self._term = Term(0)
@@ -177,14 +177,14 @@ class Liar:
 
     def _later(self) -> None:
         pause = 1 + int(self._random.expovariate(1.0) * self._pause_us)
-        self._agenda.after(pause, self._act)
+        self._scheduler.after(pause, self._act)
 
     def _act(self, _: None) -> None:
         lie = self._random.choice(self._lies)
         alone = happens(self._random, 0.5)
         for node in [self._random.choice(self._others)] if alone else self._others:
             self._send(lie(node))
-        self._scene.faults[f"lie{lie.__name__.replace('_', '-')}"] += 1
+        self._context.faults[f"lie{lie.__name__.replace('_', '-')}"] += 1
         if happens(self._random, self._campaigns):
             self._campaign()
         self._later()
@@ -199,7 +199,7 @@ class Liar:
 
     def _campaign(self) -> None:
         """Takes a candidate's next step, without waiting for any timeout."""
-        if self._leads_by is not None and self._agenda.now < self._leads_until:
+        if self._leads_by is not None and self._scheduler.now < self._leads_until:
             self._lead(self._leads_by)
         elif (votes := self._won(Statement.VOTE, self._campaigned)) and (
             self._term == self._campaigned
@@ -230,11 +230,11 @@ class Liar:
     def _begin_to_lead(self, votes: QuorumProof) -> None:
         """Starts to lead: sends heartbeats for a while, or stays silent."""
         self._proofs.append(votes)
-        self._scene.faults["liar-elected"] += 1
+        self._context.faults["liar-elected"] += 1
         self._signed.clear()
         if happens(self._random, 0.5):
-            lead_us = self._random.uniform(0, _MAX_LEAD_ELECTIONS) * self._scene.knobs.election_us
-            self._leads_until = self._agenda.now + int(lead_us)
+            lead_us = self._random.uniform(0, _MAX_LEAD_ELECTIONS) * self._context.knobs.election_us
+            self._leads_until = self._scheduler.now + int(lead_us)
             self._leads_by = votes
             self._lead(votes)
 
@@ -301,7 +301,7 @@ class Liar:
     def _snapshot(self, term: Term) -> Snapshot:
         """Returns a snapshot that nobody has."""
         index = Index(self._end[0] + self._random.randint(1, 100))
-        configuration = self._scene.configuration
+        configuration = self._context.configuration
         return Snapshot(index, term, self._random_hash(), configuration, bytes(8))
 
     def _stale_term(self, node: NodeId) -> Message:
@@ -389,7 +389,7 @@ class Liar:
         return self._proof(kind, term, self._signed[kind, term])
 
     def _recombined(self) -> QuorumProof:
-        """Returns a seen proof with signatures dropped, its own added, and maybe its kind changed."""
+        """Returns a seen proof with signatures dropped, its own added, and maybe another kind."""
         seen = self._random.choice(self._proofs)
         signed = {node: each for node, each in seen.signatures if happens(self._random, 0.7)}
         kind = Statement.VOTE if seen.elected else Statement.PRE_VOTE

@@ -10,7 +10,7 @@ only then can the candidate present it.
 from collections.abc import Callable
 
 from twinledger.consensus import Message, NodeId, PreVoteResponse, TimeoutNow, VoteResponse
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.liar import Liar
 from twinledger.simulation.process import Process
@@ -18,17 +18,17 @@ from twinledger.simulation.process import Process
 _Signed = dict[tuple[int, NodeId], set[NodeId]]
 
 
-class Allegiance:
+class LiarChecker:
     """Delivers messages, and checks the recipient's term and leader after each."""
 
     __slots__ = ("_agreed", "_consents", "_deliver", "_liar", "_processes", "_quorum", "_votes")
 
-    def __init__(self, scene: Scene, liar: Liar, deliver: Callable[[Message], None]) -> None:
+    def __init__(self, context: Context, liar: Liar, deliver: Callable[[Message], None]) -> None:
         """Wraps `deliver`, which hands a message to its recipient's core."""
-        self._processes = scene.processes
+        self._processes = context.processes
         self._liar = liar
         self._deliver = deliver
-        self._quorum = len(scene.genesis.voters) // 2 + 1
+        self._quorum = len(context.genesis.voters) // 2 + 1
         self._consents: _Signed = {}
         self._votes: _Signed = {}
         self._agreed = {0}
@@ -63,7 +63,7 @@ class Allegiance:
             return
         term, leader = raft.term, raft.leader
         if term not in self._agreed:
-            raise InvariantBroken("terms", f"{process.id} is in term {term} by nobody's leave")
+            raise InvariantBroken("terms", f"{process.id} is in term {term} without a quorum")
         if leader is not None and len(self._votes.get((term, leader), ())) < self._quorum:
             raise InvariantBroken(
                 "leaders", f"{process.id} follows {leader}, whom no quorum elected in term {term}"

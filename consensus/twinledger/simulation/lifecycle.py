@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from twinledger.consensus import Configuration, NodeId, Verdict
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.disk import StoreDamagedError
 from twinledger.simulation.observer import Observer
 from twinledger.simulation.process import Process
@@ -16,15 +16,15 @@ _INSTANT_US = 100
 class Lifecycle:
     """Starts and stops nodes, and counts the crashes."""
 
-    def __init__(self, scene: Scene, observer: Observer) -> None:
+    def __init__(self, context: Context, observer: Observer) -> None:
         """Takes the `observer`, which is notified of every start and crash."""
-        self._agenda = scene.agenda
-        self._random = scene.random("lifecycle")
-        self._knobs = scene.knobs
-        self._trace = scene.trace
-        self._processes = scene.processes
+        self._scheduler = context.scheduler
+        self._random = context.random("lifecycle")
+        self._knobs = context.knobs
+        self._trace = context.trace
+        self._processes = context.processes
         self._observer = observer
-        self._faults = scene.faults
+        self._faults = context.faults
         self.replica: Replica
         self.verdict: Callable[[Process], Callable[[Configuration, Configuration], Verdict]]
         self.lost: Callable[[Process], None]
@@ -41,65 +41,65 @@ class Lifecycle:
             self.mark_damaged(process, str(error))
             return
         self._observer.came_up(process, raft)
-        self._trace.note(self._agenda.now, process.id, "start", {"life": process.life})
+        self._trace.note(self._scheduler.now, process.id, "start", {"life": process.incarnation})
         phase = self._random.randrange(process.tick_us)
-        self._agenda.after(phase, self.replica.tick, (process, process.life))
+        self._scheduler.after(phase, self.replica.tick, (process, process.incarnation))
         self.replica.settle(process, raft)
 
     def crash(self, process: Process, cause: str, *, briefly: bool = False) -> None:
         """Cuts a node's power and schedules its restart."""
         if not process.up:
             return
-        self._fall(process, cause, sync_failed=False)
+        self._stop(process, cause, sync_failed=False)
         outage = _BRIEFLY_US if briefly else self._outage()
-        self._agenda.after(outage, self._start_again, (process, process.life))
+        self._scheduler.after(outage, self._start_again, (process, process.incarnation))
 
-    def disk_gave_up(self, process: Process, cause: str) -> None:
+    def disk_failed(self, process: Process, cause: str) -> None:
         """Stops a node whose disk failed: a failed sync, no space, or a bad checksum."""
-        self._fall(process, cause, sync_failed=cause == "sync-failed")
+        self._stop(process, cause, sync_failed=cause == "sync-failed")
         if cause == "damaged":
             self.mark_damaged(process, "an entry does not match its checksum")
         else:
-            self._agenda.after(self._outage(), self._start_again, (process, process.life))
+            self._scheduler.after(self._outage(), self._start_again, (process, process.incarnation))
 
-    def _fall(self, process: Process, cause: str, *, sync_failed: bool) -> None:
+    def _stop(self, process: Process, cause: str, *, sync_failed: bool) -> None:
         self.crashes += 1
         self._faults[cause] += 1
-        self._trace.note(self._agenda.now, process.id, "crash", {"cause": cause})
+        self._trace.note(self._scheduler.now, process.id, "crash", {"cause": cause})
         self._observer.went_down(process)
         process.crash(sync_failed=sync_failed)
-        if self._knobs.reports_hang_ups:
-            self._hang_up(process)
+        if self._knobs.reports_disconnects:
+            self._disconnect(process)
 
-    def _hang_up(self, process: Process) -> None:
-        """Notifies the other nodes, each after its own delay, that this node's connections broke."""
+    def _disconnect(self, process: Process) -> None:
+        """Notifies the other nodes, each after a delay, that this node's connections broke."""
         knobs = self._knobs
         for other in self._processes.values():
             delay = self._random.expovariate(1.0) * knobs.latency_mean_us
-            notice = (other, other.life, process.id)
-            self._agenda.after(knobs.latency_floor_us + int(delay), self._hung_up, notice)
+            notice = (other, other.incarnation, process.id)
+            self._scheduler.after(knobs.latency_floor_us + int(delay), self._disconnected, notice)
 
-    def _hung_up(self, notice: tuple[Process, int, NodeId]) -> None:
-        process, life, peer = notice
-        if process.life == life:
-            self.replica.hung_up(process, peer)
+    def _disconnected(self, notice: tuple[Process, int, NodeId]) -> None:
+        process, incarnation, peer = notice
+        if process.incarnation == incarnation:
+            self.replica.disconnected(process, peer)
 
     def mark_damaged(self, process: Process, sentence: str) -> None:
         """Leaves a node down: acknowledged data may be gone, so it must never vote again."""
         process.damaged = process.disk.lost = True
         self._faults["found-damaged"] += 1
-        self._trace.note(self._agenda.now, process.id, "refuse", {"because": sentence})
+        self._trace.note(self._scheduler.now, process.id, "refuse", {"because": sentence})
         self.lost(process)
 
     def retire(self, process: Process) -> None:
         """Switches a removed node off, as its operator would."""
         process.retired = True
         if process.up:
-            self._fall(process, "retired", sync_failed=False)
+            self._stop(process, "retired", sync_failed=False)
 
     def _start_again(self, outage: tuple[Process, int]) -> None:
-        process, life = outage
-        if process.life == life and not process.up:
+        process, incarnation = outage
+        if process.incarnation == incarnation and not process.up:
             process.disk.full = False
             self.start(process)
 
@@ -114,14 +114,14 @@ class Lifecycle:
         if not process.up or process.paused:
             return
         self._faults["pause"] += 1
-        self._trace.note(self._agenda.now, process.id, "pause")
+        self._trace.note(self._scheduler.now, process.id, "pause")
         process.paused = True
         length = 1 + int(self._random.expovariate(1.0) * 2 * self._knobs.election_us)
-        self._agenda.after(length, self._resume_later, (process, process.life))
+        self._scheduler.after(length, self._resume_later, (process, process.incarnation))
 
     def _resume_later(self, pause: tuple[Process, int]) -> None:
-        process, life = pause
-        if process.life == life:
+        process, incarnation = pause
+        if process.incarnation == incarnation:
             self.resume(process)
 
     def resume(self, process: Process) -> None:
@@ -129,7 +129,7 @@ class Lifecycle:
         if not process.paused:
             return
         process.paused = False
-        self._trace.note(self._agenda.now, process.id, "resume")
+        self._trace.note(self._scheduler.now, process.id, "resume")
         backlog, process.backlog = process.backlog, []
         for action, argument in backlog:
             action(argument)

@@ -24,7 +24,7 @@ _FIRST_CLIENT = 1 << 32
 _SET_BITS = 32
 
 
-GOVERNMENT = 255
+GOVERN_KEY = 255
 """The key of every GOVERN operation. It has no register."""
 
 
@@ -108,7 +108,7 @@ class Machine:
         self._journal: list[tuple[int, OperationId | None, int, int]] = []
 
     def apply(self, entry: Entry) -> Outcome | None:
-        """Applies the next entry. Returns its operation's outcome, unless that was applied before."""
+        """Applies the next entry. Returns its operation's outcome, if that is new."""
         previous_hash = self.state_hash
         done, key = None, 0
         name: OperationId | None = None
@@ -163,13 +163,13 @@ class Machine:
         known = {node for _, each in self.configurations for node in each.members}
         return known.difference(self.configuration.members)
 
-    def take_back(self, index: int) -> None:
+    def roll_back(self, index: int) -> None:
         """Undoes every effect above `index`, as a power cut does to state that was not durable."""
         while self._journal and self._journal[-1][0] > index:
             _, name, key, self.state_hash = self._journal.pop()
             if name is not None:
                 del self.effects[name]
-                if key != GOVERNMENT:
+                if key != GOVERN_KEY:
                     self._registers[key].pop()
         while self.configurations[-1][0] > index:
             self.configurations.pop()
@@ -185,10 +185,10 @@ class Machine:
     def image(self) -> "Machine":
         """Returns a copy of this state, which must be fully durable."""
         copy = Machine(self.configurations[0][1])
-        copy.become(self)
+        copy.copy_from(self)
         return copy
 
-    def become(self, other: "Machine") -> None:
+    def copy_from(self, other: "Machine") -> None:
         """Copies another machine's state, which must be fully durable."""
         self.applied = self.durable = other.applied
         self.state_hash = other.state_hash
@@ -204,6 +204,6 @@ class Machine:
         return self._registers.items()
 
 
-def operation_named(payload: bytes) -> OperationId:
+def operation_id_of(payload: bytes) -> OperationId:
     """Returns the id of the operation that a payload carries."""
     return OperationId(_OPERATION.unpack_from(payload)[0])

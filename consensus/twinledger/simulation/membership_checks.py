@@ -12,44 +12,44 @@ one is caught.
 from twinledger.consensus import Configuration, Entry, NodeId, Persist, Raft
 from twinledger.consensus.configuration import MAX_REMOVED
 from twinledger.consensus.types import CONFIGURATION
-from twinledger.simulation.durability_checks import Promises
+from twinledger.simulation.durability_checks import DurabilityChecker
 from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.process import Process
 
-Places = list[tuple[int, Configuration]]
+Configurations = list[tuple[int, Configuration]]
 
 
-class Electorate:
+class MembershipChecker:
     """Tracks the configurations in every node's log, by index, and checks each change."""
 
-    __slots__ = ("_known", "_places", "_promises")
+    __slots__ = ("_configurations", "_durability", "_known")
 
-    def __init__(self, promises: Promises) -> None:
+    def __init__(self, durability: DurabilityChecker) -> None:
         """Takes the checker that records every vote that was sent."""
-        self._promises = promises
+        self._durability = durability
         self._known: set[bytes] = set()
-        self._places: dict[NodeId, Places] = {}
+        self._configurations: dict[NodeId, Configurations] = {}
 
     def in_force(self, process: Process) -> Configuration:
         """Returns the newest configuration in this node's log."""
-        return self._places[process.id][-1][1]
+        return self._configurations[process.id][-1][1]
 
     def came_up(self, process: Process) -> None:
         """Reads the configurations from the log of a node that has just started."""
         machine, journal = process.machine, process.disk.journal
-        places: Places = [(machine.applied, machine.configuration)]
+        configurations: Configurations = [(machine.applied, machine.configuration)]
         for index in range(machine.applied + 1, journal.last_index() + 1):
             entry = journal.entry(index)
             if entry.kind is CONFIGURATION:
-                places.append((index, Configuration.decode(entry.payload)))
-        self._places[process.id] = places
+                configurations.append((index, Configuration.decode(entry.payload)))
+        self._configurations[process.id] = configurations
 
     def wrote(self, process: Process, raft: Raft, persist: Persist) -> None:
         """Tracks the configurations in a persist, and checks those that no node wrote before."""
-        places = self._places[process.id]
+        configurations = self._configurations[process.id]
         if persist.truncate_from is not None:
-            while places[-1][0] >= persist.truncate_from:
-                places.pop()
+            while configurations[-1][0] >= persist.truncate_from:
+                configurations.pop()
         for entry in persist.entries:
             if entry.kind is CONFIGURATION:
                 configuration = Configuration.decode(entry.payload)
@@ -59,26 +59,27 @@ class Electorate:
                     )
                 if entry.hash not in self._known:
                     self._known.add(entry.hash)
-                    _check_step(process, raft, entry, places[-1], configuration)
-                places.append((entry.index, configuration))
-        if raft.configuration != places[-1][1]:
+                    _check_step(process, raft, entry, configurations[-1], configuration)
+                configurations.append((entry.index, configuration))
+        if raft.configuration != configurations[-1][1]:
             raise InvariantBroken(
                 "membership rules", f"{process.id} decides by {raft.configuration}, not by its log"
             )
 
     def installed(self, process: Process, index: int, configuration: Configuration) -> None:
         """Replaces a node's configurations with that of its installed snapshot."""
-        self._places[process.id] = [(index, configuration)]
+        self._configurations[process.id] = [(index, configuration)]
 
     def elected(self, process: Process, term: int) -> None:
         """Checks that a majority of each half voted for a new leader."""
         configuration = self.in_force(process)
         for half in (configuration.voters, configuration.outgoing):
             votes = sum(
-                self._promises.voted(voter, term) == process.id or self._promises.votes_twice(voter)
+                self._durability.voted(voter, term) == process.id
+                or self._durability.votes_twice(voter)
                 for voter in half
             )
-            votes += process.id in half and not self._promises.voted(process.id, term)
+            votes += process.id in half and not self._durability.voted(process.id, term)
             if half and votes <= len(half) // 2:
                 raise InvariantBroken(
                     "electoral roll",
@@ -104,13 +105,13 @@ def _check_step(
         raise InvariantBroken(
             "membership rules", f"{process.id} changes before it committed in term {raft.term}"
         )
-    if not _lawful(current, after):
+    if not _is_valid_step(current, after):
         raise InvariantBroken("membership rules", f"{process.id} steps from {current} to {after}")
     if not current.warrant <= after.warrant <= commit:
         raise InvariantBroken("warrants", f"{process.id} names warrant {after.warrant}")
 
 
-def _lawful(current: Configuration, after: Configuration) -> bool:
+def _is_valid_step(current: Configuration, after: Configuration) -> bool:
     """Returns whether the two configurations' majorities overlap and removed ids stay removed."""
     gone = set(current.members).difference(after.members)
     if after.removed != (*current.removed, *sorted(gone))[-MAX_REMOVED:]:

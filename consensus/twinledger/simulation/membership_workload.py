@@ -7,7 +7,7 @@ from typing import Final
 from twinledger.consensus import NodeId
 from twinledger.simulation.knobs import Knobs
 from twinledger.simulation.machine import (
-    GOVERNMENT,
+    GOVERN_KEY,
     Action,
     Machine,
     NodeSet,
@@ -22,7 +22,7 @@ _FEWEST_VOTERS: Final = 3
 """With fewer, one damaged disk would end the consortium."""
 
 
-class Governor:
+class MembershipWorkload:
     """Generates a sequence of agreed node sets."""
 
     __slots__ = ("_named", "_processes", "_random", "_reference", "_sequence")
@@ -52,7 +52,7 @@ class Governor:
         self._named |= wanted.voters | wanted.learners
         self._sequence += 1
         name = operation_id(_CLIENT, self._sequence)
-        return Operation(name, Action.GOVERN, GOVERNMENT, wanted.encode())
+        return Operation(name, Action.GOVERN, GOVERN_KEY, wanted.encode())
 
     def _change(self, agreed: NodeSet) -> NodeSet | None:
         """Returns a set with some nodes added and some removed, or None if it is unchanged."""

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 
 from twinledger.consensus import ConsensusError, Role
 from twinledger.simulation import partitions
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.knobs import TICK_US
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.machine import Machine
-from twinledger.simulation.membership_workload import Governor
+from twinledger.simulation.membership_workload import MembershipWorkload
 from twinledger.simulation.network import Link, Network
 from twinledger.simulation.process import Process
 from twinledger.simulation.randomness import happens
@@ -22,20 +22,22 @@ class Nemesis:
     """Injects faults at random times."""
 
     def __init__(
-        self, scene: Scene, network: Network, lifecycle: Lifecycle, reference: Machine
+        self, context: Context, network: Network, lifecycle: Lifecycle, reference: Machine
     ) -> None:
         """Takes the `reference` machine, which applies the committed log."""
-        self._agenda = scene.agenda
-        self._random = scene.random("nemesis")
-        self._knobs = scene.knobs
-        self._trace = scene.trace
-        self._processes = scene.processes
+        self._scheduler = context.scheduler
+        self._random = context.random("nemesis")
+        self._knobs = context.knobs
+        self._trace = context.trace
+        self._processes = context.processes
         self._network = network
         self._lifecycle = lifecycle
-        self._faults = scene.faults
-        self._governor = Governor(self._random, scene.knobs, scene.processes, reference)
+        self._faults = context.faults
+        self._workload = MembershipWorkload(
+            self._random, context.knobs, context.processes, reference
+        )
         self._stopped = False
-        self._strikes = {
+        self._injectors = {
             "crash-one": self._crash_one,
             "crash-leader": self._crash_leader,
             "crash-many": self._crash_many,
@@ -43,7 +45,7 @@ class Nemesis:
             "pause": self._pause,
             "partition": self._partition,
             "one-way": self._one_way,
-            "hang-up": self._hang_up,
+            "hang-up": self._disconnect,
             "clog": self._clog,
             "clock": self._clock,
             "clock-jump": self._clock_jump,
@@ -55,7 +57,7 @@ class Nemesis:
             "transfer": self._transfer,
             "govern": self._govern,
         }
-        self._voters = len(scene.processes) - scene.knobs.spares
+        self._voters = len(context.processes) - context.knobs.spares
         self._wait()
 
     def stop(self) -> None:
@@ -64,18 +66,18 @@ class Nemesis:
 
     def _wait(self) -> None:
         pause = 1 + int(self._random.expovariate(1.0) * self._knobs.fault_mean_us)
-        self._agenda.after(pause, self._strike)
+        self._scheduler.after(pause, self._inject)
 
-    def _strike(self, _: None) -> None:
+    def _inject(self, _: None) -> None:
         if self._stopped:
             return
         if self._knobs.faults:
-            self._strikes[self._random.choice(self._knobs.faults)]()
+            self._injectors[self._random.choice(self._knobs.faults)]()
         self._wait()
 
     def _note(self, name: str, process: Process) -> None:
         self._faults[name] += 1
-        self._trace.note(self._agenda.now, process.id, name)
+        self._trace.note(self._scheduler.now, process.id, name)
 
     # Choosing a target.
 
@@ -139,7 +141,7 @@ class Nemesis:
     def _govern(self) -> None:
         process = self._leader()
         raft = process.raft
-        operation = self._governor.next_operation()
+        operation = self._workload.next_operation()
         if raft is None or process.paused or operation is None:
             return
         self._note("govern", process)
@@ -157,11 +159,11 @@ class Nemesis:
     def _one_way(self) -> None:
         self._cut("one-way", self._random.choice(partitions.ONE_WAY))
 
-    def _hang_up(self) -> None:
+    def _disconnect(self) -> None:
         """Breaks a connection between two working nodes, often one from the leader."""
         process, peer = self._anyone(), self._random.choice((self._leader(), self._anyone()))
         self._faults["hang-up"] += 1
-        self._lifecycle.replica.hung_up(process, peer.id)
+        self._lifecycle.replica.disconnected(process, peer.id)
 
     def cut_with_minority(self, process: Process) -> None:
         """Partitions this node off with a minority. Used by the targeted faults."""
@@ -181,13 +183,13 @@ class Nemesis:
     def _cut_links(self, name: str, links: set[Link]) -> None:
         """Cuts these links and heals them after a while, even if another fault cut them too."""
         self._faults[name] += 1
-        self._trace.note(self._agenda.now, "-", name, {"links": len(links)})
+        self._trace.note(self._scheduler.now, "-", name, {"links": len(links)})
         self._network.cut |= links
         length = 1 + int(self._random.expovariate(1.0) * 4 * self._knobs.election_us)
-        self._agenda.after(length, self._mend, links)
+        self._scheduler.after(length, self._heal, links)
 
-    def _mend(self, links: set[Link]) -> None:
-        self._trace.note(self._agenda.now, "-", "mend", {"links": len(links)})
+    def _heal(self, links: set[Link]) -> None:
+        self._trace.note(self._scheduler.now, "-", "mend", {"links": len(links)})
         self._network.cut -= links
 
     def _clog(self) -> None:
@@ -196,8 +198,8 @@ class Nemesis:
         chosen = [link for link in links if happens(self._random, 0.4)]
         length = int(self._random.expovariate(1.0) * 2 * self._knobs.election_us)
         self._faults["clog"] += 1
-        self._trace.note(self._agenda.now, "-", "clog", {"links": len(chosen)})
-        self._network.clog(chosen, self._agenda.now + length)
+        self._trace.note(self._scheduler.now, "-", "clog", {"links": len(chosen)})
+        self._network.clog(chosen, self._scheduler.now + length)
 
     # The disks.
 
@@ -236,7 +238,7 @@ class Nemesis:
 
     def _may_damage(self, process: Process) -> bool:
         """Returns whether a quorum stays intact if this node's disk is damaged."""
-        ill = [one for one in self._all() if one.damaged or one.disk.ill]
+        corrupt = [one for one in self._all() if one.damaged or one.disk.corrupt]
         most = 1 if "govern" in self._knobs.faults else self._voters
         bound = min(most, (self._voters - 1) // 2)
-        return process.number < self._voters and process not in ill and len(ill) < bound
+        return process.number < self._voters and process not in corrupt and len(corrupt) < bound

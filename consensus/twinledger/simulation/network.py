@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from math import log
 
 from twinledger.consensus import Message, NodeId
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 
 Link = tuple[NodeId, NodeId]
 """From sender to recipient. A cut in both directions is two cut links."""
@@ -17,7 +17,6 @@ class Network:
     """All links. Messages in flight when a link is cut still arrive."""
 
     __slots__ = (
-        "_agenda",
         "_clogged",
         "_draw",
         "_duplicates",
@@ -26,15 +25,16 @@ class Network:
         "_loss",
         "_mean_us",
         "_ordered",
+        "_scheduler",
         "cut",
         "deliver",
     )
 
-    def __init__(self, scene: Scene) -> None:
+    def __init__(self, context: Context) -> None:
         """Connects every node with every other."""
-        knobs = scene.knobs
-        self._agenda = scene.agenda
-        self._draw = scene.random("net").random
+        knobs = context.knobs
+        self._scheduler = context.scheduler
+        self._draw = context.random("net").random
         self.deliver: Callable[[Message], None]
         """Called once for every message that arrives."""
         self._loss = knobs.loss
@@ -60,12 +60,12 @@ class Network:
 
     def _post(self, link: Link, message: Message) -> None:
         delay = self._floor_us + int(-log(1.0 - self._draw()) * self._mean_us)
-        arrival = self._agenda.now + delay
+        arrival = self._scheduler.now + delay
         if self._clogged:
             arrival = max(arrival, self._clogged.get(link, 0) + delay)
         if self._ordered:
             arrival = self._last_arrival[link] = max(arrival, self._last_arrival.get(link, 0))
-        self._agenda.at(arrival, self.deliver, message)
+        self._scheduler.at(arrival, self.deliver, message)
 
     def clog(self, links: Iterable[Link], until_us: int) -> None:
         """Delays all messages on these links until then, so that they arrive in a burst."""

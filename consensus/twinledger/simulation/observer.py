@@ -11,7 +11,7 @@ rolling hash stands for a whole prefix and because only what changed is looked a
     commit durability        what is committed is durable on a quorum
     snapshot truth           what is installed is what was committed
     state machine safety     every node commits and applies the same entries, each once, in order
-    monotonicity             term and commit never go back in a life, nor the durable ones between
+    monotonicity             term and commit never go back while up, nor the durable ones on restart
 """
 
 from bisect import bisect_left
@@ -23,7 +23,7 @@ from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.journal import GENESIS_HASH
 from twinledger.simulation.knobs import Lies
 from twinledger.simulation.machine import Machine, Outcome
-from twinledger.simulation.membership_checks import Electorate
+from twinledger.simulation.membership_checks import MembershipChecker
 from twinledger.simulation.process import Process
 
 
@@ -35,7 +35,7 @@ class Observer:
         "_committed",
         "_content",
         "_durable",
-        "_electorate",
+        "_membership",
         "_processes",
         "_state_hashes",
         "elections",
@@ -44,10 +44,10 @@ class Observer:
     )
 
     def __init__(
-        self, processes: Mapping[NodeId, Process], reference: Machine, electorate: Electorate
+        self, processes: Mapping[NodeId, Process], reference: Machine, membership: MembershipChecker
     ) -> None:
         """Takes a `reference` machine at genesis, to which it applies each committed entry once."""
-        self._electorate = electorate
+        self._membership = membership
         self._processes = processes
         self.reference = reference
         self.elections = 0
@@ -67,11 +67,11 @@ class Observer:
 
     def check(self, process: Process, raft: Raft) -> None:
         """Checks a running node after any call to its core."""
-        seen, standing = process.seen, raft.status
-        if standing == seen.standing:
+        seen, status = process.seen, raft.status
+        if status == seen.status:
             return
-        seen.standing = standing
-        term, role, commit, _ = standing
+        seen.status = status
+        term, role, commit, _ = status
         if term < seen.term:
             raise InvariantBroken("monotonicity", f"{process.id} went back to term {term}")
         seen.term = term
@@ -95,7 +95,7 @@ class Observer:
             raise InvariantBroken(
                 "leader completeness", f"{process.id} leads term {term} without entry {index}"
             )
-        self._electorate.elected(process, term)
+        self._membership.elected(process, term)
 
     # The log.
 
@@ -104,7 +104,7 @@ class Observer:
         if persist.truncate_from is not None:
             self._truncates(process, raft, persist.truncate_from)
         if not persist.entries:
-            self._electorate.wrote(process, raft, persist)
+            self._membership.wrote(process, raft, persist)
             return
         first = persist.entries[0].index
         if first != (persist.truncate_from or process.disk.written.last_index() + 1):
@@ -113,7 +113,7 @@ class Observer:
         for entry in persist.entries:
             self._matches(process, entry, parent)
             parent = entry.hash
-        self._electorate.wrote(process, raft, persist)
+        self._membership.wrote(process, raft, persist)
 
     def _truncates(self, process: Process, raft: Raft, index: int) -> None:
         if raft.role is LEADER:
@@ -171,7 +171,7 @@ class Observer:
         self._check_quorum(process, commit)
 
     def _check_quorum(self, process: Process, commit: int) -> None:
-        configuration = self._electorate.in_force(process)
+        configuration = self._membership.in_force(process)
         for half in (configuration.voters, configuration.outgoing):
             copies = sum(self._has_durable(node, commit) for node in half)
             if half and copies <= len(half) // 2:
@@ -183,7 +183,7 @@ class Observer:
     def _has_durable(self, node: NodeId, index: int) -> bool:
         """Returns whether the entry is durable on a node; True if it is damaged or may lie."""
         process = self._processes[node]
-        unknown = process.damaged or process.disk.ill or process.lies is Lies.VOTES
+        unknown = process.damaged or process.disk.corrupt or process.lies is Lies.VOTES
         return unknown or process.disk.journal.holds(index, self._committed[index])
 
     # The state.
@@ -216,7 +216,7 @@ class Observer:
         machine = process.machine
         if machine.applied != index or machine.state_hash != self._state_hashes[index]:
             raise InvariantBroken("snapshot truth", f"{process.id} installs another state {index}")
-        self._electorate.installed(process, index, snapshot.configuration)
+        self._membership.installed(process, index, snapshot.configuration)
 
     # Restarts.
 
@@ -227,7 +227,7 @@ class Observer:
 
     def came_up(self, process: Process, raft: Raft) -> None:
         """Checks that no durable state went back over a restart."""
-        self._electorate.came_up(process)
+        self._membership.came_up(process)
         term, vote = self._durable.get(process.id, (0, None))
         if raft.term < term or (raft.term == term and vote not in (None, raft.vote)):
             raise InvariantBroken(

@@ -27,7 +27,7 @@ from twinledger.simulation.signing import SimulatedSignatures
 class Seen:
     """The observer's latest view of a running core."""
 
-    standing: tuple[int, Role, int, int] = (-1, FOLLOWER, 0, 0)
+    status: tuple[int, Role, int, int] = (-1, FOLLOWER, 0, 0)
     """Term, role, commit and last index, compared at once because they seldom change."""
     term: int = 0
     commit: int = 0
@@ -62,8 +62,8 @@ class Process:
         "genesis",
         "id",
         "image",
+        "incarnation",
         "lies",
-        "life",
         "machine",
         "number",
         "paused",
@@ -97,7 +97,7 @@ class Process:
         self.chunks: tuple[Snapshot, int] | None = None
         """The snapshot being fetched, and how many of its chunks are stored durably."""
         self.raft: Raft | None = None
-        self.life = 0
+        self.incarnation = 0
         """Counts starts and crashes, so that events for an earlier incarnation are ignored."""
         self.paused = False
         self.damaged = False
@@ -134,7 +134,7 @@ class Process:
             StoreDamagedError: the node stays down; it must not vote again.
         """
         self.disk.recover()
-        self.life += 1
+        self.incarnation += 1
         applied = Index(self.machine.applied)
         self.seen = Seen(term=self.disk.hard_state.term)
         self.raft = Raft(
@@ -156,8 +156,8 @@ class Process:
         raft.tick()
 
     def crash(self, *, sync_failed: bool = False) -> None:
-        """Crashes by power cut or failed sync. Durable state survives, and a random part of more."""
-        self.life += 1
+        """Crashes by power cut or failed sync. Durable state survives, and some more by luck."""
+        self.incarnation += 1
         self.raft = None
         self.paused = False
         self.backlog.clear()
@@ -168,7 +168,7 @@ class Process:
             self.disk.fail(self._random)
         else:
             self.disk.cut(self._random, self._knobs.torn_tails)
-        self.machine.take_back(self._random.randint(self.machine.durable, self.machine.applied))
+        self.machine.roll_back(self._random.randint(self.machine.durable, self.machine.applied))
 
     def wipe(self) -> None:
         """Replaces the whole disk of a stopped node with an empty one."""

@@ -12,9 +12,9 @@ def source(seed: int, part: str) -> Random:
     return Random(f"{seed}/{part}")  # noqa: S311 - replayable by design, guards no secret
 
 
-def happens(random: Random, chance: float) -> bool:
+def happens(random: Random, probability: float) -> bool:
     """Returns True with the given probability."""
-    return random.random() < chance
+    return random.random() < probability
 
 
 def log_uniform(random: Random, low: float, high: float) -> float:

@@ -9,11 +9,11 @@ a voter, and the same step removes the old id for ever.
 from typing import Final
 
 from twinledger.consensus import ConsensusError, Raft, Role
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.governance import name_of
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.machine import (
-    GOVERNMENT,
+    GOVERN_KEY,
     Action,
     Machine,
     NodeSet,
@@ -31,7 +31,7 @@ class Replacement:
     """Simulates the operators of damaged nodes."""
 
     __slots__ = (
-        "_agenda",
+        "_context",
         "_faults",
         "_knobs",
         "_lifecycle",
@@ -39,19 +39,19 @@ class Replacement:
         "_processes",
         "_random",
         "_reference",
-        "_scene",
+        "_scheduler",
         "_sequence",
     )
 
-    def __init__(self, scene: Scene, lifecycle: Lifecycle, reference: Machine) -> None:
+    def __init__(self, context: Context, lifecycle: Lifecycle, reference: Machine) -> None:
         """Takes the `reference` machine, which applies the committed log."""
-        self._scene = scene
-        self._agenda = scene.agenda
-        self._random = scene.random("replacement")
-        self._knobs = scene.knobs
-        self._processes = scene.processes
+        self._context = context
+        self._scheduler = context.scheduler
+        self._random = context.random("replacement")
+        self._knobs = context.knobs
+        self._processes = context.processes
         self._lifecycle = lifecycle
-        self._faults = scene.faults
+        self._faults = context.faults
         self._reference = reference
         self._sequence = 0
         self._open: dict[int, int] = {}
@@ -66,7 +66,7 @@ class Replacement:
         """Called with a node that must never vote again; schedules its replacement."""
         if self._knobs.replaces:
             self._open[process.number] = -1
-            self._agenda.after(self._pause(), self._replace, process)
+            self._scheduler.after(self._pause(), self._replace, process)
 
     def _replace(self, process: Process) -> None:
         """Starts an empty node under a new id."""
@@ -74,17 +74,17 @@ class Replacement:
         if number >= _MOST_NODES:
             del self._open[process.number]
             return
-        successor = self._scene.add_node()
+        successor = self._context.add_node()
         self._open[process.number] = number
         self._faults["replacement"] += 1
         self._lifecycle.start(successor)
-        self._agenda.after(self._pause(), self._insist, process)
+        self._scheduler.after(self._pause(), self._retry, process)
 
-    def _insist(self, process: Process) -> None:
+    def _retry(self, process: Process) -> None:
         """Repeats the request until the old id is out of the configuration."""
         if process.id in self._reference.configuration.members or self._names(process):
             self._ask(process)
-            self._agenda.after(self._pause(), self._insist, process)
+            self._scheduler.after(self._pause(), self._retry, process)
             return
         del self._open[process.number]
         self._faults["replaced"] += 1
@@ -120,7 +120,7 @@ class Replacement:
     def _propose(self, leader: Process, raft: Raft, wanted: NodeSet) -> None:
         self._sequence += 1
         name = operation_id(_CLIENT, self._sequence)
-        operation = Operation(name, Action.GOVERN, GOVERNMENT, wanted.encode())
+        operation = Operation(name, Action.GOVERN, GOVERN_KEY, wanted.encode())
         try:
             raft.propose(operation.encode())
         except ConsensusError:

@@ -11,19 +11,19 @@ from typing import Any
 from twinledger.consensus import Entry, Message, NodeId, Persist, Raft, Ready
 from twinledger.consensus.types import LEADER
 from twinledger.simulation import governance
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.disk import DiskFullError
-from twinledger.simulation.durability_checks import PROMISES, Promises
+from twinledger.simulation.durability_checks import NEED_DURABILITY, DurabilityChecker
 from twinledger.simulation.journal import DamagedEntryError
 from twinledger.simulation.machine import Operation
 from twinledger.simulation.network import Network
 from twinledger.simulation.observer import Observer
 from twinledger.simulation.process import Process
-from twinledger.simulation.requests import Desk
-from twinledger.simulation.snapshots import Depot
+from twinledger.simulation.requests import RequestHandler
+from twinledger.simulation.snapshots import Snapshots
 
-Life = tuple[Process, int]
-Moments = Mapping[type[Message], Callable[[Process, Any], None]]
+Incarnation = tuple[Process, int]
+SendHooks = Mapping[type[Message], Callable[[Process, Any], None]]
 Failure = Callable[[Process, str], None]
 
 
@@ -32,39 +32,39 @@ class Replica:
 
     def __init__(
         self,
-        scene: Scene,
+        context: Context,
         network: Network,
         observer: Observer,
-        promises: Promises,
-        desk: Desk,
-        depot: Depot,
+        durability: DurabilityChecker,
+        requests: RequestHandler,
+        snapshots: Snapshots,
         failure: Failure,
     ) -> None:
         """Takes `failure`, which is called with every node whose disk fails."""
-        self._agenda = scene.agenda
-        self._trace = scene.trace
-        self._processes = scene.processes
+        self._scheduler = context.scheduler
+        self._trace = context.trace
+        self._processes = context.processes
         self._network = network
         self._observer = observer
-        self._promises = promises
-        self._desk = desk
-        self._depot = depot
-        self.moments: Moments
+        self._durability = durability
+        self._requests = requests
+        self._snapshots = snapshots
+        self.send_hooks: SendHooks
         """The hook to call after a message of each class was sent."""
         self._failure = failure
-        self._reports_unreachable = scene.knobs.reports_unreachable
+        self._reports_unreachable = context.knobs.reports_unreachable
 
     # Events at a node.
 
-    def tick(self, life: Life) -> None:
+    def tick(self, incarnation: Incarnation) -> None:
         """Ticks the node's clock. A tick that produces no work is not counted as an event.
 
         Such a tick cannot have changed what the observer checks: a higher term has to be persisted.
         """
-        process, number = life
-        if process.life != number or process.raft is None:
+        process, number = incarnation
+        if process.incarnation != number or process.raft is None:
             return
-        self._agenda.after(process.tick_us, self.tick, life)
+        self._scheduler.after(process.tick_us, self.tick, incarnation)
         if process.paused:
             return
         raft = process.raft
@@ -77,7 +77,7 @@ class Replica:
             self._failure(process, "damaged")
             return
         if ready is not None:
-            self._trace.note(self._agenda.now, process.id, "tick")
+            self._trace.note(self._scheduler.now, process.id, "tick")
             self.settle(process, raft, ready)
 
     def jump(self, process: Process, ticks: int) -> None:
@@ -85,7 +85,7 @@ class Replica:
         raft = process.raft
         if raft is None or process.paused:
             return
-        self._trace.note(self._agenda.now, process.id, "jump", {"ticks": ticks})
+        self._trace.note(self._scheduler.now, process.id, "jump", {"ticks": ticks})
         for _ in range(ticks):
             process.tick(raft)
         self.settle(process, raft)
@@ -99,7 +99,7 @@ class Replica:
         if process.paused:
             process.backlog.append((self.deliver, message))
             return
-        self._trace.note(self._agenda.now, process.id, "receive", message)
+        self._trace.note(self._scheduler.now, process.id, "receive", message)
         try:
             raft.step(message)
         except DamagedEntryError:
@@ -107,12 +107,12 @@ class Replica:
             return
         self.settle(process, raft)
 
-    def hung_up(self, process: Process, peer: NodeId) -> None:
+    def disconnected(self, process: Process, peer: NodeId) -> None:
         """Notifies a node that a peer's connection to it broke."""
         raft = process.raft
         if raft is None or process.paused:
             return
-        self._trace.note(self._agenda.now, process.id, "hung-up", {"peer": peer})
+        self._trace.note(self._scheduler.now, process.id, "hung-up", {"peer": peer})
         raft.disconnected(peer)
         self.settle(process, raft)
 
@@ -121,8 +121,8 @@ class Replica:
         raft = process.raft
         if raft is None or process.paused:
             return
-        self._trace.note(self._agenda.now, process.id, "request", operation)
-        self._desk.ask(process, raft, operation, attempt)
+        self._trace.note(self._scheduler.now, process.id, "request", operation)
+        self._requests.ask(process, raft, operation, attempt)
         self.settle(process, raft)
 
     def settle(self, process: Process, raft: Raft, ready: Ready | None = None) -> None:
@@ -141,13 +141,13 @@ class Replica:
             self._failure(process, "damaged")
         seen = process.seen
         self._trace.mark(
-            self._agenda.now,
+            self._scheduler.now,
             process.number,
-            process.life,
+            process.incarnation,
             seen.term,
             seen.commit,
             seen.led,
-            seen.standing[3],
+            seen.status[3],
         )
 
     def _do(self, process: Process, raft: Raft, ready: Ready) -> bool:
@@ -165,9 +165,9 @@ class Replica:
         if ready.committed and process.raft is raft:
             reported |= self._apply_later(process, raft, ready.committed)
         if (ready.reads or ready.aborted_reads) and process.raft is raft:
-            self._desk.reads(process, ready)
+            self._requests.reads(process, ready)
         if ready.snapshot is not None and process.raft is raft:
-            self._depot.fetch(process, ready.snapshot)
+            self._snapshots.fetch(process, ready.snapshot)
         return reported and process.raft is raft
 
     def _send(self, process: Process, raft: Raft, messages: tuple[Message, ...]) -> bool:
@@ -175,14 +175,14 @@ class Replica:
         reported = False
         for message in messages:
             kind = type(message)
-            if kind in PROMISES:
-                self._promises.check(message)
+            if kind in NEED_DURABILITY:
+                self._durability.check(message)
             connected = self._network.send(message)
             if not connected and self._reports_unreachable:
                 raft.unreachable(message.recipient)
                 reported = True
-            if kind in self.moments:
-                self.moments[kind](process, message)
+            if kind in self.send_hooks:
+                self.send_hooks[kind](process, message)
                 if process.raft is not raft:
                     break
         return reported
@@ -205,7 +205,7 @@ class Replica:
 
     def _sync_later(self, process: Process, raft: Raft, persist: Persist) -> bool:
         """Schedules a sync, or reports a persist that needs none. Returns whether it reported."""
-        now = self._agenda.now
+        now = self._scheduler.now
         if not persist.must_sync and not process.unreported:
             raft.persisted(persist.sequence)
             self._send(process, raft, persist.messages)
@@ -213,13 +213,13 @@ class Replica:
         process.unreported += 1
         duration = process.sync_time() if persist.must_sync else 0
         process.synced_at = max(process.synced_at, now + duration)
-        argument = (process, process.life, persist)
-        self._agenda.at(process.synced_at, self._synced, argument)
+        argument = (process, process.incarnation, persist)
+        self._scheduler.at(process.synced_at, self._synced, argument)
         return False
 
     def _synced(self, done: tuple[Process, int, Persist]) -> None:
-        process, life, persist = done
-        if process.life != life:
+        process, incarnation, persist = done
+        if process.incarnation != incarnation:
             return
         if process.disk.sync_fails:
             process.disk.sync_fails = False
@@ -236,7 +236,7 @@ class Replica:
         if process.paused:
             process.backlog.append((self._report_synced, done))
             return
-        self._trace.note(self._agenda.now, process.id, "synced", {"sequence": persist.sequence})
+        self._trace.note(self._scheduler.now, process.id, "synced", {"sequence": persist.sequence})
         process.unreported -= 1
         raft.persisted(persist.sequence)
         self._observer.check(process, raft)
@@ -251,21 +251,21 @@ class Replica:
         duration = process.apply_time()
         if duration:
             process.applying = True
-            self._agenda.after(duration, self._apply_late, (process, process.life, page))
+            self._scheduler.after(duration, self._apply_late, (process, process.incarnation, page))
             return False
         self._apply(process, raft, page)
         return True
 
     def _apply_late(self, work: tuple[Process, int, tuple[Entry, ...]]) -> None:
-        process, life, page = work
+        process, incarnation, page = work
         raft = process.raft
-        if process.life != life or raft is None:
+        if process.incarnation != incarnation or raft is None:
             return
         if process.paused:
             process.backlog.append((self._apply_late, work))
             return
         process.applying = False
-        self._trace.note(self._agenda.now, process.id, "apply", {"to": page[-1].index})
+        self._trace.note(self._scheduler.now, process.id, "apply", {"to": page[-1].index})
         self._apply(process, raft, page)
         self.settle(process, raft)
 
@@ -275,9 +275,9 @@ class Replica:
             self._observer.applies(process, entry)
             outcome = machine.apply(entry)
             self._observer.applied(process, entry, outcome)
-            self._desk.applied(process, entry, outcome)
+            self._requests.applied(process, entry, outcome)
         if process.flushes_now():
             machine.flush()
-            self._depot.compact(process)
-        self._desk.caught_up(process)
+            self._snapshots.compact(process)
+        self._requests.caught_up(process)
         raft.applied(page[-1].index)

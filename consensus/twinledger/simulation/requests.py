@@ -8,7 +8,7 @@ from collections.abc import Callable
 from struct import Struct
 
 from twinledger.consensus import ConsensusError, Entry, NodeId, NotLeader, Raft, Ready
-from twinledger.simulation.machine import Action, Operation, OperationId, Outcome, operation_named
+from twinledger.simulation.machine import Action, Operation, OperationId, Outcome, operation_id_of
 from twinledger.simulation.process import Process
 
 Answer = Outcome | None
@@ -19,7 +19,7 @@ Reply = Callable[[OperationId, Answer, NodeId | None], None]
 _CONTEXT = Struct(">QIB")
 
 
-class Desk:
+class RequestHandler:
     """Handles client requests for all nodes."""
 
     __slots__ = ("_padding", "_reply")
@@ -52,7 +52,7 @@ class Desk:
         """Answers the write that just took effect."""
         if outcome is None:
             return
-        name = operation_named(entry.payload)
+        name = operation_id_of(entry.payload)
         if name in process.waiting.writes:
             process.waiting.writes.discard(name)
             self._reply(name, outcome, None)

@@ -6,13 +6,13 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from twinledger.consensus import InvariantViolation
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.errors import InvariantBroken
 from twinledger.simulation.knobs import Lies, draw_knobs, with_liar
 from twinledger.simulation.trace import Listener
 from twinledger.simulation.world import World
 
-_PROMISED_ALWAYS: Final = frozenset({"terms", "leaders", "liveness"})
+_ALWAYS_REQUIRED: Final = frozenset({"terms", "leaders", "liveness"})
 """Invariants that hold whatever one voter lies about. No core may raise an error either."""
 
 
@@ -85,55 +85,55 @@ def run(
     world = World(seed, nodes, replace(drawn, **knobs), listener)
     try:
         world.begin()
-        world.live_dangerously(events, progress)
-        world.recover()
-    except InvariantBroken as found:
-        if not _may_be_undone(world.scene, found):
-            found.story = _story(world.scene)
+        world.run_safety_phase(events, progress)
+        world.run_liveness_phase()
+    except InvariantBroken as error:
+        if not _may_be_undone(world.context, error):
+            error.report = _report(world.context)
             raise
-        world.scene.faults["undone"] += 1
+        world.context.faults["undone"] += 1
     except InvariantViolation as violation:
         broken = InvariantBroken("core invariant", str(violation))
-        broken.story = _story(world.scene)
+        broken.report = _report(world.context)
         raise broken from violation
     return _result(world, time.process_time() - cpu, time.monotonic() - wall)
 
 
-def _may_be_undone(scene: Scene, broken: InvariantBroken) -> bool:
+def _may_be_undone(context: Context, broken: InvariantBroken) -> bool:
     """Returns whether one voter that lies about its votes and its log can cause this violation.
 
     With an odd number of voters, two quorums may share only the liar. Committed entries can then be
     undone, so there is no single committed log any more and the run ends.
     """
-    odd = len(scene.genesis.voters) % 2 == 1
-    return odd and scene.knobs.liar is Lies.VOTES and broken.name not in _PROMISED_ALWAYS
+    odd = len(context.genesis.voters) % 2 == 1
+    return odd and context.knobs.liar is Lies.VOTES and broken.name not in _ALWAYS_REQUIRED
 
 
 def _result(world: World, cpu_seconds: float, wall_seconds: float) -> Result:
-    scene = world.scene
+    context = world.context
     return Result(
-        seed=scene.seed,
-        nodes=len(scene.processes),
-        events=scene.trace.count,
-        virtual_seconds=scene.agenda.now / 1_000_000,
+        seed=context.seed,
+        nodes=len(context.processes),
+        events=context.trace.count,
+        virtual_seconds=context.scheduler.now / 1_000_000,
         commits=world.observer.commits,
         elections=world.observer.elections,
         crashes=world.lifecycle.crashes,
         acknowledged=len(world.history.acknowledged),
-        faults=dict(sorted(scene.faults.items())),
-        trace_hash=scene.trace.hash(),
+        faults=dict(sorted(context.faults.items())),
+        trace_hash=context.trace.hash(),
         cpu_seconds=cpu_seconds,
         wall_seconds=wall_seconds,
     )
 
 
-def _story(scene: Scene) -> str:
+def _report(context: Context) -> str:
     return "\n".join(
         [
-            f"seed {scene.seed}, {len(scene.processes)} nodes, event {scene.trace.count}",
-            "knobs: " + " ".join(scene.knobs.lines()),
-            "faults: " + " ".join(f"{name}={n}" for name, n in sorted(scene.faults.items())),
+            f"seed {context.seed}, {len(context.processes)} nodes, event {context.trace.count}",
+            "knobs: " + " ".join(context.knobs.lines()),
+            "faults: " + " ".join(f"{name}={n}" for name, n in sorted(context.faults.items())),
             "last events:",
-            *scene.trace.last(),
+            *context.trace.last(),
         ]
     )

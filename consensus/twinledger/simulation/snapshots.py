@@ -9,7 +9,7 @@ from collections.abc import Callable
 from struct import Struct
 
 from twinledger.consensus import Index, Raft, Snapshot, SnapshotToInstall, Term
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.machine import Machine
 from twinledger.simulation.network import Network
 from twinledger.simulation.observer import Observer
@@ -23,32 +23,32 @@ Fetch = tuple[Process, int, SnapshotToInstall]
 """The fetching node, its incarnation, and the offer."""
 
 
-class Depot:
+class Snapshots:
     """Creates, transfers and installs snapshots for all nodes."""
 
     __slots__ = (
-        "_agenda",
         "_faults",
         "_knobs",
         "_network",
         "_observer",
         "_processes",
         "_random",
+        "_scheduler",
         "_trace",
         "healed",
         "settle",
     )
 
-    def __init__(self, scene: Scene, network: Network, observer: Observer) -> None:
+    def __init__(self, context: Context, network: Network, observer: Observer) -> None:
         """Starts with no snapshots."""
-        self._agenda = scene.agenda
-        self._random = scene.random("depot")
-        self._knobs = scene.knobs
-        self._trace = scene.trace
-        self._processes = scene.processes
+        self._scheduler = context.scheduler
+        self._random = context.random("depot")  # a new name would change every seed
+        self._knobs = context.knobs
+        self._trace = context.trace
+        self._processes = context.processes
         self._network = network
         self._observer = observer
-        self._faults = scene.faults
+        self._faults = context.faults
         self.healed = False
         self.settle: Callable[[Process, Raft], None]
         """Processes a core's pending work after a call to it."""
@@ -78,24 +78,28 @@ class Depot:
 
     def fetch(self, process: Process, offer: SnapshotToInstall) -> None:
         """Begins to fetch an offered snapshot."""
-        self._later((process, process.life, offer))
+        self._later((process, process.incarnation, offer))
 
     def _later(self, fetch: Fetch) -> None:
         delay = self._knobs.latency_floor_us + int(
             self._random.expovariate(1.0) * 2 * self._knobs.latency_mean_us
         )
-        self._agenda.after(1 + delay, self._chunk, fetch)
+        self._scheduler.after(1 + delay, self._chunk, fetch)
 
     def _chunk(self, fetch: Fetch) -> None:
         """Fetches the next chunk, or gives up if no reachable node has it."""
-        process, life, offer = fetch
+        process, incarnation, offer = fetch
         raft = process.raft
-        if process.life != life or raft is None or raft.pending_snapshot != offer.snapshot:
+        if (
+            process.incarnation != incarnation
+            or raft is None
+            or raft.pending_snapshot != offer.snapshot
+        ):
             return
         if process.paused:
             process.backlog.append((self._chunk, fetch))
             return
-        self._trace.note(self._agenda.now, process.id, "chunk", {"of": offer.snapshot.index})
+        self._trace.note(self._scheduler.now, process.id, "chunk", {"of": offer.snapshot.index})
         source = self._holder(process, offer)
         if source is None:
             self._give_up(process, raft, offer)
@@ -140,7 +144,7 @@ class Depot:
         """Replaces log and state in one durable step, as the real store does in one batch."""
         process.drop_chunks()
         process.disk.install(snapshot)
-        process.machine.become(source)
+        process.machine.copy_from(source)
         process.image = source
         raft.snapshot_installed(snapshot)
         self._observer.installed(process, snapshot)

@@ -9,65 +9,65 @@ from collections.abc import Callable
 from typing import Any
 
 from twinledger.consensus import Append, AppendAccepted, Message, VoteRequest, VoteResponse
-from twinledger.simulation.context import Scene
+from twinledger.simulation.context import Context
 from twinledger.simulation.lifecycle import Lifecycle
 from twinledger.simulation.nemesis import Nemesis
 from twinledger.simulation.process import Process
 
 
-class Ambush:
+class TargetedFaults:
     """Injects faults in response to the messages that nodes send."""
 
     __slots__ = (
-        "_agenda",
         "_campaigned",
-        "_chance",
         "_commits",
+        "_enabled",
         "_led",
         "_lifecycle",
         "_nemesis",
-        "_plans",
+        "_probability",
         "_processes",
         "_random",
-        "strikes",
+        "_scheduler",
+        "send_hooks",
     )
 
-    def __init__(self, scene: Scene, lifecycle: Lifecycle, nemesis: Nemesis) -> None:
+    def __init__(self, context: Context, lifecycle: Lifecycle, nemesis: Nemesis) -> None:
         """Enables the targeted faults that the knobs name."""
-        self._agenda = scene.agenda
-        self._random = scene.random("ambush")
-        self._chance = scene.knobs.ambush_chance
+        self._scheduler = context.scheduler
+        self._random = context.random("ambush")  # a new name would change every seed
+        self._probability = context.knobs.targeted_fault_probability
         self._lifecycle = lifecycle
         self._nemesis = nemesis
-        self._plans = frozenset(scene.knobs.ambushes)
-        self.strikes: dict[type[Message], Callable[[Process, Any], None]] = {
-            Append: self._leader_speaks,
-            AppendAccepted: self._accepts,
-            VoteRequest: self._rival,
-            VoteResponse: self._votes,
+        self._enabled = frozenset(context.knobs.targeted_faults)
+        self.send_hooks: dict[type[Message], Callable[[Process, Any], None]] = {
+            Append: self._on_append,
+            AppendAccepted: self._on_accepted,
+            VoteRequest: self._on_vote_request,
+            VoteResponse: self._on_vote_response,
         }
         """The hook to call after a node has sent a message of each class."""
-        self._processes = scene.processes
+        self._processes = context.processes
         self._campaigned = 0
         self._led = 0
         self._commits = 0
 
     def stop(self) -> None:
         """Stops injecting faults."""
-        self.strikes.clear()
+        self.send_hooks.clear()
 
-    def _votes(self, process: Process, message: VoteResponse) -> None:
+    def _on_vote_response(self, process: Process, message: VoteResponse) -> None:
         if message.granted:
             self._crash("crash-after-vote", process, briefly=True)
 
-    def _accepts(self, process: Process, message: AppendAccepted) -> None:
+    def _on_accepted(self, process: Process, message: AppendAccepted) -> None:
         del message
         self._crash("crash-after-accept", process, rarer=20)
 
-    def _leader_speaks(self, process: Process, message: Append) -> None:
+    def _on_append(self, process: Process, message: Append) -> None:
         if message.term > self._led:
             self._led = message.term
-            if "cut-new-leader" in self._plans and self._random.random() < self._chance:
+            if "cut-new-leader" in self._enabled and self._random.random() < self._probability:
                 self._nemesis.cut_with_minority(process)
             self._crash("crash-new-leader", process)
         elif message.commit > self._commits:
@@ -76,17 +76,25 @@ class Ambush:
         elif message.entries:
             self._crash("crash-between-sends", process, rarer=20)
 
-    def _rival(self, process: Process, message: VoteRequest) -> None:
+    def _on_vote_request(self, process: Process, message: VoteRequest) -> None:
         """Makes another node's clock jump, so that two nodes campaign in one term."""
-        if "rival-candidate" not in self._plans or message.term <= self._campaigned:
+        if "rival-candidate" not in self._enabled or message.term <= self._campaigned:
             return
         self._campaigned = message.term
-        if self._random.random() < 2 * self._chance:
+        if self._random.random() < 2 * self._probability:
             others = [one for one in self._processes.values() if one is not process]
             if others:
-                self._agenda.after(1, self._nemesis.call_to_campaign, self._random.choice(others))
+                self._scheduler.after(
+                    1, self._nemesis.call_to_campaign, self._random.choice(others)
+                )
 
-    def _crash(self, plan: str, process: Process, *, rarer: int = 1, briefly: bool = False) -> None:
+    def _crash(
+        self, fault: str, process: Process, *, rarer: int = 1, briefly: bool = False
+    ) -> None:
         """Crashes a running node with some probability, between two of its sends."""
-        if plan in self._plans and process.up and self._random.random() * rarer < self._chance:
-            self._lifecycle.crash(process, plan, briefly=briefly)
+        if (
+            fault in self._enabled
+            and process.up
+            and self._random.random() * rarer < self._probability
+        ):
+            self._lifecycle.crash(process, fault, briefly=briefly)
