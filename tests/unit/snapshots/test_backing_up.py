@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.auditing.test_audit_from_snapshot import pruned
+from tests.unit.maintenance.auditing.test_audit_from_snapshot import pruned
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_set_certificates import certificate, of_changes, rotate
 from twinledger.consensus import Index, NodeId

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, NODE, Chain
-from tests.unit.auditing.test_audit import edit, flipped, found
+from tests.unit.maintenance.auditing.test_audit import edit, flipped, found
 from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.consensus import Index
 from twinledger.maintenance.auditing.audit import audit_folder

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.auditing.test_audit import edit, flipped, found
-from tests.unit.auditing.test_audit_heads import other_signature
+from tests.unit.maintenance.auditing.test_audit import edit, flipped, found
+from tests.unit.maintenance.auditing.test_audit_heads import other_signature
 from tests.unit.maintenance.test_recovering import FRESH, KEYS, opened, recovery_of
 from tests.unit.snapshots.test_set_certificates import CHANGES, key_after, rotate
 from tests.unit.snapshots.test_set_certificates import certificate as certificate_before

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain
-from tests.unit.auditing.test_audit import edit, flipped, found
+from tests.unit.maintenance.auditing.test_audit import edit, flipped, found
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_set_certificates import CHANGES, certificate, key_after, rotate
 from twinledger.consortium.nodes import witness_name
