@@ -638,6 +638,11 @@ TWIN_KEY = (
     r"(reported|desired)(/[A-Za-z0-9_.-]{1,64}){1,16}"
     rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}/{TWIN_ID}"
 ).encode()
+# How the keys of the state tree begin.
+STATE_KEY = (
+    rb"(consortium|configuration|protocol|proposals)\Z|(identity|proposal|recovery|evidence"
+    rb"|endorsement|own-changes|dead-node|dead-key|dead-member|twin|policy)/"
+)
 
 
 def state_path(twin_id):
@@ -753,7 +758,7 @@ def check_values(claim, head):
     header, name = check_inclusion(head, claim["block"]), "PROOF_STATE"
     ascending([each["key"] for each in claim["values"]], name)
     for each in claim["values"]:
-        need(not each["key"].startswith((b"property/", b"relationship/")), name)
+        need(re.match(STATE_KEY, each["key"]), name)
         value = each["value"]
         value_hash = None if value is None else domain("state-value", value)
         path = domain("state-path", each["key"])

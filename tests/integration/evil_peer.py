@@ -355,7 +355,7 @@ class EvilPeer:
         """Forward what nobody signed, and ask for proofs, as fast as it goes."""
         ghost = Identity.generate(f"{self.node.member}/ghost")
         transactions = [self._transaction(ghost) for _ in range(100)]
-        asked = pb.GetStateRequest(hello=self._hello(), height=1, keys=[b"x"] * 256)
+        asked = pb.GetStateRequest(hello=self._hello(), height=1, keys=[b"policy/x"] * 256)
         executed = pb.GetExecutedRequest(hello=self._hello(), height=1, size=2)
 
         async def flood(name: str) -> None:

@@ -151,7 +151,7 @@ def check_proofs(late: Runner, other: Runner) -> None:
         twin = TwinId(key[5:].decode())
         assert here.twin(twin, height) == there.twin(twin, height)
         assert chains[0].updates(twin, 0, 10_000) == chains[1].updates(twin, 0, 10_000)
-    assert here.state(b"nothing", height) == there.state(b"nothing", height)
+    assert here.state(b"twin/nothing", height) == there.state(b"twin/nothing", height)
     size = height + 1
     for old in range(0, height, 97):
         assert here.inclusion(old, size) == there.inclusion(old, size)

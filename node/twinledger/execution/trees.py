@@ -10,12 +10,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from twinledger.execution.overlay import Overlay
+from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate, update
 from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
 from twinledger.twins.reading import load_twin
-from twinledger.twins.records import twin_leaf
-from twinledger.twins.state_keys import is_twin_leaf, leaf_place, twin_key
+from twinledger.twins.state_keys import twin_key
+from twinledger.twins.state_kinds import leaf_position, twin_leaf
 from twinledger.twins.tree import TwinLeaf, update_tree
 
 
@@ -34,29 +35,37 @@ def update_trees(
         The state tree's root, with the pages of all the trees.
 
     Raises:
-        LedgerError: DATA_DAMAGED, when a page is not what the page above it says.
+        LedgerError: DATA_DAMAGED, when a page is not what the page above it says; INTERNAL,
+            when an operation wrote a key of no known state kind.
     """
     pages: dict[PageKey, Page] = {}
     stale: list[PageKey] = []
-    for twin_id, changes in sorted(_changed_leaves(draft).items()):
+    own, leaves = _changes_by_tree(draft)
+    for twin_id, changes in sorted(leaves.items()):
         done = _update_twin(reader, twin_id, height, changes, draft)
         if done is not None:
             pages.update(done.pages)
             stale += done.stale
-    own = {key: value for key, value in draft.changes.items() if not is_twin_leaf(key)}
+            key = twin_key(twin_id)
+            own[key] = draft.get(key)
     state = update(reader, parent, height, own)
     return TreeUpdate(state.root, {**pages, **state.pages}, (*stale, *state.stale))
 
 
-def _changed_leaves(draft: Overlay) -> dict[TwinId, dict[bytes, TwinLeaf | None]]:
-    """The leaves of the twins' trees that the draft changes, by twin and by key."""
-    found: dict[TwinId, dict[bytes, TwinLeaf | None]] = {}
+def _changes_by_tree(
+    draft: Overlay,
+) -> tuple[dict[bytes, bytes | None], dict[TwinId, dict[bytes, TwinLeaf | None]]]:
+    """Returns the draft's changes to the state tree, and those to each twin's tree."""
+    own: dict[bytes, bytes | None] = {}
+    leaves: dict[TwinId, dict[bytes, TwinLeaf | None]] = {}
     for key, raw in draft.changes.items():
-        place = leaf_place(key)
-        if place is not None:
-            leaf = None if raw is None else twin_leaf(place.key, raw)
-            found.setdefault(place.twin_id, {})[place.key] = leaf
-    return found
+        position = leaf_position(key, Code.INTERNAL)
+        if position is None:
+            own[key] = raw
+        else:
+            leaf = None if raw is None else twin_leaf(position.key, raw)
+            leaves.setdefault(position.twin_id, {})[position.key] = leaf
+    return own, leaves
 
 
 def _update_twin(

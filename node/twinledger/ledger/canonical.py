@@ -259,10 +259,11 @@ class MapForm:
     dict for each leaf, and without the price of ``match`` (twice that of the decoding).
     """
 
-    __slots__ = ("_fields", "_template")
+    __slots__ = ("_fields", "_template", "keys")
 
     def __init__(self, **kinds: type) -> None:
         """Takes each key's type, keys strictly ascending by bytes; ``object`` lets any value in."""
+        self.keys = tuple(kinds)
         texts = [key.encode() for key in kinds]
         invariant(texts == sorted(texts), "a form's keys are not ascending")
         prefixes = [_SIZE.pack(len(text)) + text for text in texts]

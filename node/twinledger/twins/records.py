@@ -18,10 +18,10 @@ from twinledger.ledger.names import (
     Section,
     TwinId,
 )
-from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf, take_out_of_leaf
+from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree_page import Branch
-from twinledger.twins.tree import RELATIONSHIPS, TwinLeaf
+from twinledger.twins.tree import TwinLeaf
 
 _TWIN = MapForm(
     history=bytes,
@@ -42,9 +42,8 @@ _ORIGIN = MapForm(
     observed_at=object,
     transaction=bytes,
 )
-_PROPERTY = MapForm(origin=dict, salt=bytes, value=object)
-_RELATIONSHIP = MapForm(origin=dict, salt=bytes)
-_SALT_PLACE = 1
+PROPERTY_FORM = MapForm(origin=dict, salt=bytes, value=object)
+RELATIONSHIP_FORM = MapForm(origin=dict, salt=bytes)
 _NUMBER_SIZE = 9
 """Of the encoding of an int or a double."""
 
@@ -179,7 +178,7 @@ class Property:
     @classmethod
     def decode(cls, path: PropertyPath, section: Section, raw: bytes) -> Property:
         """Reads the record in the state, or raises DATA_DAMAGED."""
-        origin, _, value = split_leaf(_PROPERTY, raw)
+        origin, _, value = split_leaf(PROPERTY_FORM, raw)
         return cls(path, section, value, Origin.read(origin))
 
 
@@ -199,31 +198,24 @@ class Relationship:
 
 def encode_property(value: CanonicalValue, origin: bytes, salt: bytes) -> bytes:
     """A property's record, with an encoded origin: all changes of one operation share it."""
-    return _PROPERTY.join(origin, encode(salt), encode(value))
+    return PROPERTY_FORM.join(origin, encode(salt), encode(value))
 
 
 def property_number(raw: bytes) -> int | float | None:
     """The number in a property's record, or DATA_DAMAGED; None for any other value, unread."""
-    encoded = last_of_leaf(_PROPERTY, raw)
+    encoded = last_of_leaf(PROPERTY_FORM, raw)
     value = decode_leaf(encoded) if len(encoded) == _NUMBER_SIZE else None
     return value if type(value) is int or type(value) is float else None
 
 
 def encode_relationship(origin: bytes, salt: bytes) -> bytes:
     """A relationship's record, with an encoded origin."""
-    return _RELATIONSHIP.join(origin, encode(salt))
+    return RELATIONSHIP_FORM.join(origin, encode(salt))
 
 
 def relationship_origin(raw: bytes) -> Origin:
     """The origin in a relationship's record, or DATA_DAMAGED."""
-    return Origin.read(split_leaf(_RELATIONSHIP, raw)[0])
-
-
-def twin_leaf(key: bytes, raw: bytes) -> TwinLeaf:
-    """The leaf of a twin's tree at a key, of its record in the state, or DATA_DAMAGED."""
-    form = _RELATIONSHIP if key.startswith(RELATIONSHIPS) else _PROPERTY
-    salt, record = take_out_of_leaf(form, raw, _SALT_PLACE)
-    return TwinLeaf(key, salt, record)
+    return Origin.read(split_leaf(RELATIONSHIP_FORM, raw)[0])
 
 
 def written_height(leaf: TwinLeaf) -> int:

@@ -16,7 +16,6 @@ from collections.abc import Iterator
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName, TwinId, member_of
 from twinledger.ledger.state import StateDraft
-from twinledger.twins import state_keys
 from twinledger.twins.records import Origin, relationship_origin
 
 _SECTION_DEPTH = 2
@@ -63,14 +62,11 @@ def maker_of(origin: Origin) -> MemberName:
     return member_of(origin.authors[0])
 
 
-def count_leaf(state: StateDraft, key: bytes, raw: bytes) -> None:
-    """Counts a record of the state that is a leaf of a twin's tree, as when it appeared."""
-    if state_keys.is_property(key):
-        add_property(state, key)
-    else:
-        _, source_id, _, target_id = key.decode().split("/")
-        maker = maker_of(relationship_origin(raw))
-        count_relationship(state, TwinId(source_id), TwinId(target_id), maker, 1)
+def add_relationship(state: StateDraft, key: bytes, raw: bytes) -> None:
+    """Counts a relationship, given its key and record in the state."""
+    _, source_id, _, target_id = key.decode().split("/")
+    maker = maker_of(relationship_origin(raw))
+    count_relationship(state, TwinId(source_id), TwinId(target_id), maker, 1)
 
 
 def _folders(key: bytes) -> Iterator[bytes]:

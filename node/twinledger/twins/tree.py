@@ -18,8 +18,6 @@ from twinledger.ledger.trees.state_tree import Change, PageReader, TreeUpdate, u
 from twinledger.ledger.trees.state_tree_page import EMPTY, NO_LEAVES, Branch, make_leaf
 
 SALT_SIZE: Final = 16
-RELATIONSHIPS: Final = b"relationship/"
-"""What the keys of relationships begin with, in a twin's tree and in the state alike."""
 
 
 class TwinLeaf(NamedTuple):

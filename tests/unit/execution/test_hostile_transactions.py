@@ -4,9 +4,9 @@ A failure prints the seed that it happened with; the same seed does the same aga
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 import pytest
 
@@ -14,24 +14,19 @@ from tests.unit.execution.chain import Chain, Judged, MemoryState, identities, j
 from tests.unit.execution.hostile import Hostile, copied, founded
 from tests.unit.ledger.wire import create
 from twinledger.consensus import EntryKind
-from twinledger.consortium.convictions import Conviction
 from twinledger.consortium.distinct import common_fault
 from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
-from twinledger.consortium.proposals import Proposal, proposal_count
-from twinledger.consortium.protocol import Protocol
-from twinledger.consortium.recovery.opening import read_recovery
-from twinledger.consortium.storing import check_quorum, decode_endorsement, find_endorsement
+from twinledger.consortium.storing import check_quorum, find_endorsement
 from twinledger.consortium.witnesses import eligible_keys, witness_set
 from twinledger.execution.overlay import Overlay
+from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
-from twinledger.ledger.state import decode_leaf
 from twinledger.twins.policy import Policy
 from twinledger.twins.reading import properties, relationships, twins
-from twinledger.twins.state_keys import is_twin_leaf
-from twinledger.twins.tallies import count_leaf
+from twinledger.twins.state_kinds import StateLeafKind, kind_of
 
 SEEDS: Final = 100
 SEEDS_FULL: Final = 2_000
@@ -40,36 +35,19 @@ BLOCKS: Final = 6
 TRANSACTIONS: Final = 8
 """Of a block."""
 
-READERS: Final[dict[bytes, Callable[[bytes], Any]]] = {
-    b"consortium": Consortium.decode,
-    b"configuration": decode_leaf,
-    b"protocol": Protocol.decode,
-    b"proposals": proposal_count,
-    b"proposal/": lambda raw: Proposal.decode(1, raw),
-    b"evidence/": Conviction.decode,
-    b"endorsement/": decode_endorsement,
-    b"recovery/": read_recovery,
-    b"policy/": lambda raw: (Policy.decode(raw).rules, Policy.decode(raw).sign_offs),
-    b"own-changes/": decode_leaf,
-    b"dead-key/": decode_leaf,
-    b"dead-node/": decode_leaf,
-    b"dead-member/": decode_leaf,
-}
-"""Of every kind of record but those that are read with their keys."""
-WITH_KEYS: Final = (b"identity/", b"twin/", b"property/", b"relationship/")
-
 
 def check_state(chain: Chain) -> None:
     """All of the state reads back, and its parts agree with one another."""
     state = chain.state
-    for key, raw in state.scan(b""):
-        kind = key[: key.find(b"/") + 1] or key
-        if kind not in WITH_KEYS:
-            READERS[kind](raw)
     counted = Overlay(MemoryState())
     for key, raw in state.scan(b""):
-        if is_twin_leaf(key):
-            count_leaf(counted, key, raw)
+        kind = kind_of(key, Code.INTERNAL)
+        if isinstance(kind, StateLeafKind):
+            record = kind.decode(key[len(kind.prefix) :].decode(), raw)
+            if isinstance(record, Policy):  # it parses its lines only when asked
+                assert record.rules or record.sign_offs
+        if kind.count is not None:
+            kind.count(counted, key, raw)
     assert counted.tallies == {key: count for key, count in state.tallies.items() if count}
     load_configuration(state)
     for twin in twins(state):

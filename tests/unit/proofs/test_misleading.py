@@ -20,6 +20,7 @@ from twinledger.proofs.building.histories import BlockTrees, transaction_claim
 from twinledger.proofs.building.reads import block_claim, block_transactions_claim, state_claim
 from twinledger.proofs.claims import Claim, OutcomeProof, TransactionClaim
 from twinledger.proofs.verify import verify
+from twinledger.twins.state_kinds import TABLE, StateLeafKind
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 CHAIN_ID = world().genesis.chain_id
@@ -113,9 +114,21 @@ def test_what_no_twin_can_have_is_not_proven_absent(key: bytes):
     assert verdicts(world(), claim) == ("PROOF_PROPERTY", "PROOF_PROPERTY")
 
 
+@pytest.mark.parametrize("key", [b"", b"twin", b"twins/x", b"consortium/", b"protocol\n", b"\xff"])
+def test_a_key_of_no_state_kind_is_not_proven_absent(key: bytes):
+    claim = state_claim(world().builder(), [key])
+    assert verdicts(world(), claim) == ("PROOF_STATE", "PROOF_STATE")
+
+
+def test_both_verifiers_know_every_kind_of_the_state_tree():
+    keys = [kind.prefix for kind in TABLE.kinds if isinstance(kind, StateLeafKind)]
+    assert verdicts(world(), state_claim(world().builder(), keys)) == ("PROVEN", "PROVEN")
+
+
 def test_keys_of_the_state_are_told_whole_and_never_become_one():
     same = b"identity/" + LONG.encode()
-    keys = sorted([same + b"/a", same + b"/b", b"\\xff", b"\xff", b"x' y", b"x\\x27 y"])
+    odd = [b"twin/" + name for name in (b"\\xff", b"\xff", b"x' y", b"x\\x27 y")]
+    keys = sorted([same + b"/a", same + b"/b", *odd])
     proven = verify(world().builder().bundle(state_claim(world().builder(), keys)), CHAIN_ID)
     assert len(proven.claim.facts["values"]) == len(keys) == len(set(proven.sentences))
     assert any(f"'identity/{LONG}/a'" in each for each in proven.sentences)

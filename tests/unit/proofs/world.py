@@ -41,15 +41,11 @@ from twinledger.ledger.trees.state_tree import update
 from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.twins.records import Twin, twin_leaf
+from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import (
-    LeafPlace,
-    leaf_place,
-    leaf_record_key,
-    properties_prefix,
-    relationships_prefix,
     twin_key,
 )
+from twinledger.twins.state_kinds import LeafPosition, leaf_record_key, twin_leaf, twin_leaves
 from twinledger.twins.tree import TwinLeaf, prove_leaf
 
 NAMES = ["maker", "plant", "regulator", "utility"]
@@ -313,12 +309,10 @@ class World(Chain):
         return Proven(value, proof)
 
     def twin(self, twin_id: TwinId, height: int) -> Whole:
-        prefixes = (properties_prefix(twin_id), relationships_prefix(twin_id))
-        leaves = [
-            twin_leaf(place.key, raw)
-            for key, raw in self.states[height].items()
-            if key.startswith(prefixes) and (place := leaf_place(key))
-        ]
+        records = self.states[height].items()
+        leaves = twin_leaves(
+            lambda prefix: [item for item in records if item[0].startswith(prefix)], twin_id
+        ).values()
         return Whole(self.state_at(twin_key(twin_id), height), sorted(leaves))
 
     def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> Part:
@@ -326,7 +320,10 @@ class World(Chain):
         if found.value is None:
             return Part(found, None, None)
         proof = prove_leaf(self.state, twin_id, Twin.decode(twin_id, found.value).tree, key)
-        raw = self.states[height].get(leaf_record_key(LeafPlace(twin_id, key)) or b"")
+        # Unlike a node, it also proves the absence of a key of no known kind, as a liar would.
+        raw = None
+        if proof.end is End.LEAF:
+            raw = self.states[height][leaf_record_key(LeafPosition(twin_id, key), Code.INTERNAL)]
         return Part(found, None if raw is None else twin_leaf(key, raw), proof)
 
     def transactions(self, height: int) -> Sequence[bytes]:

@@ -283,6 +283,13 @@ def moved(height: int, to: int) -> Callable[[Records], None]:
     return change
 
 
+def relationship_as_property(records: Records) -> None:
+    """Moves a record to a key that would be the same leaf of its twin's tree."""
+    key = next(key for key in records if key.startswith(b"srelationship/"))
+    _, twin_id, rest = key.split(b"/", 2)
+    records[b"sproperty/" + twin_id + b"/relationship/" + rest] = records.pop(key)
+
+
 GHOST = encode_block_updates([("ghost", UpdatePlace(1, 0, 0, 0, bytes(32)))])
 FLOW = b"sproperty/pump-3/reported/flow"
 
@@ -313,6 +320,9 @@ FLOW = b"sproperty/pump-3/reported/flow"
         (drop(FLOW), "properties of twin pump-3 are others"),
         (put(b"sproperty/ghost/reported/flow", b"\x00"), "properties of twins that there are not"),
         (put(b"sproperty/no-slash", b"\x00"), "properties of twins that there are not"),
+        (put(b"snote/pump-3/x", b"\x00"), "'note/pump-3/x' is of no known state kind"),
+        (put(b"s", b"\x00"), "'' is of no known state kind"),
+        (relationship_as_property, "is of no known state kind"),
         (put(b"stwin/\xff", b"\x00"), "state is not that of height 120"),
         (updated(10, transaction_id=bytes(32)), "history of twin pump-2 is another"),
         (updated(10, operation_index=1), "history of twin pump-2 is another"),

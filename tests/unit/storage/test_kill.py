@@ -19,13 +19,13 @@ from tests.unit.storage.writing import append, chain, persist
 
 node = Node(Path(sys.argv[1]))
 for height in range(1 + (node.chain.applied_height or 0), node.log.last_index() + 1):
-    node.execute({b"counter": height.to_bytes(8, "big")}, [("p", height)])
+    node.execute({b"twin/counter": height.to_bytes(8, "big")}, [("p", height)])
 while True:
     height = node.log.last_index() + 1
     entries = chain(node.log, [height.to_bytes(8, "big") * 200, b"conflict"], term=3)
     node.log.write(persist(*entries, commit=height))
     print(height, entries[0].hash.hex(), flush=True)
-    node.execute({b"counter": height.to_bytes(8, "big")}, [("p", height)])
+    node.execute({b"twin/counter": height.to_bytes(8, "big")}, [("p", height)])
     node.log.write(persist(truncate_from=height + 1, commit=height))
 """
 
@@ -62,7 +62,7 @@ def test_what_a_killed_process_reported_is_there(tmp_path: Path, seed: int) -> N
     applied = node.chain.applied_height
     assert applied is not None
     assert max(reported) - 1 <= applied <= node.log.last_index()
-    assert node.chain.get(b"counter") == applied.to_bytes(8, "big")
+    assert node.chain.get(b"twin/counter") == applied.to_bytes(8, "big")
     updates = node.chain.updates("p", 0, applied + 1)
     assert [place.version for place in updates] == [*range(1, applied + 1)]
     assert all(node.chain.block(height).payload for height in range(1, applied + 1))

@@ -19,7 +19,7 @@ from twinledger.ledger.trees.state_proof import End, verify_presence
 from twinledger.ledger.trees.state_tree_page import BRANCH_SIZE, EMPTY, EMPTY_PAGE, Branch, PageKey
 from twinledger.twins import state_keys
 from twinledger.twins.reading import load_twin
-from twinledger.twins.records import twin_leaf
+from twinledger.twins.state_kinds import LeafPosition, leaf_position, leaf_record_key, twin_leaf
 from twinledger.twins.tree import TwinLeaf, leaf_salt
 from twinledger.twins.tree_proof import property_root, verify_leaf, verify_leaves, verify_no_leaf
 
@@ -204,18 +204,17 @@ def test_the_same_value_written_again_is_another_leaf():
 
 
 def test_records_of_the_state_and_leaves_of_the_trees_name_each_other():
-    place = state_keys.LeafPlace(PUMP, b"desired/a/b/c")
-    record = state_keys.property_key(PUMP, Section.DESIRED, "a/b/c")
-    assert state_keys.leaf_place(record) == place
-    assert state_keys.leaf_record_key(place) == record
-    place = state_keys.LeafPlace(PUMP, b"relationship/feeds/tank")
-    assert state_keys.leaf_place(b"relationship/pump/feeds/tank") == place
-    assert state_keys.leaf_record_key(place) == b"relationship/pump/feeds/tank"
+    for record, key in (
+        (state_keys.property_key(PUMP, Section.DESIRED, "a/b/c"), b"desired/a/b/c"),
+        (b"relationship/pump/feeds/tank", b"relationship/feeds/tank"),
+    ):
+        assert leaf_position(record, Code.INTERNAL) == LeafPosition(PUMP, key)
+        assert leaf_record_key(LeafPosition(PUMP, key), Code.INTERNAL) == record
     for key in (b"twin/pump", b"identity/utility/admin", b"consortium"):
-        assert state_keys.leaf_place(key) is None
-        assert not state_keys.is_twin_leaf(key)
+        assert leaf_position(key, Code.INTERNAL) is None
     for key in (b"", b"reported", b"history/x", b"relationship"):
-        assert state_keys.leaf_record_key(state_keys.LeafPlace(PUMP, key)) is None
+        with refused(Code.BAD_REQUEST):
+            leaf_record_key(LeafPosition(PUMP, key), Code.BAD_REQUEST)
 
 
 @pytest.mark.parametrize("cut", [0, 5, 20, 60, -30])

@@ -33,7 +33,7 @@ from twinledger.proofs.claims import (
 from twinledger.twins import records
 from twinledger.twins.operations import registry
 from twinledger.twins.records import Origin, Property, Relationship
-from twinledger.twins.tree import RELATIONSHIPS
+from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, twin_leaf_kind
 from twinledger.v1 import twin_service_pb2
 
 _HASH_BYTES = 32
@@ -74,7 +74,10 @@ def _twin(
     partial: bool = False,
 ) -> Twin:
     found = records.Twin.decode(TwinId(twin_id), record)
-    shown = [(leaf.key.decode("ascii"), _leaf(leaf)) for leaf in leaves]
+    shown = [
+        (twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY), leaf.key.decode("ascii"), _leaf(leaf))
+        for leaf in leaves
+    ]
     return Twin(
         found.twin_id,
         found.model,
@@ -83,14 +86,14 @@ def _twin(
         found.history_head,
         found.retired,
         found.successor_id,
-        tuple(_property(k, v) for k, v in shown if not k.startswith(_RELATIONSHIP)),
-        tuple(_relationship(k, v) for k, v in shown if k.startswith(_RELATIONSHIP)),
+        tuple(_property(k, v) for kind, k, v in shown if kind is PROPERTY),
+        tuple(_relationship(k, v) for kind, k, v in shown if kind is RELATIONSHIP),
         height,
         partial,
     )
 
 
-_RELATIONSHIP = RELATIONSHIPS.decode()
+_RELATIONSHIP = RELATIONSHIP.prefix.decode()
 
 
 def _leaf(leaf: DisclosedLeaf) -> dict[str, Any]:

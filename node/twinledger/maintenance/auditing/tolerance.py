@@ -10,7 +10,7 @@ older page counts as written by the block it was begun from.
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import decode_refusals
 from twinledger.ledger.trees.merkle import tree_hash
@@ -30,7 +30,7 @@ from twinledger.storage.chain.records import (
 )
 from twinledger.storage.chain.trees import PageCache
 from twinledger.storage.disk.database import View
-from twinledger.twins.state_keys import leaf_place
+from twinledger.twins.state_kinds import leaf_position
 
 _PAGE, _STALE = b"n", b"g"
 _OF_TREES = (_PAGE, _STALE)
@@ -113,11 +113,11 @@ def tree_faults(expected: View, found: View, height: int) -> Iterator[Finding]:
     state = ChainReader(expected, NoBodies(), PageCache())
     proofs = ChainProofs(ChainReader(found, NoBodies(), PageCache()))
     for key, _ in state.scan(b""):
-        place = leaf_place(key)
         try:
-            if place is None:
+            position = leaf_position(key, Code.DATA_DAMAGED)
+            if position is None:
                 proofs.state(key, height)
             else:
-                proofs.twin_property(place.twin_id, place.key, height)
+                proofs.twin_property(position.twin_id, position.key, height)
         except LedgerError as error:
             yield Finding(height, "chain", f"the tree of '{key.decode()}'", error.detail)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from twinledger.ledger.canonical import CanonicalValue, decode
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
@@ -11,14 +11,9 @@ from twinledger.ledger.trees.state_proof import StateProof, verify_absence, veri
 from twinledger.node.peers.bounds import KEYS_MAX
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.storage.chain.trees import ChainTrees
-from twinledger.twins.records import Twin, twin_leaf
-from twinledger.twins.state_keys import (
-    TWINS,
-    leaf_place,
-    properties_prefix,
-    relationships_prefix,
-    twin_key,
-)
+from twinledger.twins.records import Twin
+from twinledger.twins.state_keys import TWINS, twin_key
+from twinledger.twins.state_kinds import leaf_position, twin_leaf_kind, twin_leaves
 from twinledger.twins.tree import TwinLeaf
 from twinledger.twins.tree_proof import verify_leaves
 from twinledger.v1.peer_service_pb2 import StateValue
@@ -28,8 +23,8 @@ def changed_keys(trees: ChainTrees, block: StoredBlock, height: int) -> list[byt
     """Return the keys of the state tree that a block wrote, as far as this node can tell."""
     found = dict.fromkeys(_subjects(block))
     for key in trees.replaced_keys(height):
-        place = leaf_place(key)
-        found[twin_key(place.twin_id) if place is not None else key] = None
+        position = leaf_position(key, Code.DATA_DAMAGED)
+        found[twin_key(position.twin_id) if position else key] = None
     return list(found)[:KEYS_MAX]
 
 
@@ -71,26 +66,17 @@ def _twin_difference(
     twin_id = TwinId(key[len(TWINS) :].decode())
     theirs = {leaf.key: TwinLeaf(leaf.key, leaf.salt, leaf.record) for leaf in certified.leaves}
     verify_leaves(Twin.decode(twin_id, value).property_root, theirs.values())
-    ours = _own_leaves(trees, twin_id, height)
+    # The leaves as they are on this disk, whatever they hash to.
+    ours = twin_leaves(lambda prefix: trees.values_at(prefix, height).items(), twin_id)
     for leaf_key in sorted(theirs.keys() | ours.keys()):
-        found = _leaf_difference(ours.get(leaf_key), theirs.get(leaf_key))
+        noun = twin_leaf_kind(leaf_key, Code.PROOF_INVALID).name
+        found = _leaf_difference(noun, ours.get(leaf_key), theirs.get(leaf_key))
         if found is not None:
             return f"twin {twin_id}, {leaf_key.decode(errors='replace')}: {found}"
     return None if own == value else f"twin {twin_id}: its own record is another"
 
 
-def _own_leaves(trees: ChainTrees, twin_id: TwinId, height: int) -> dict[bytes, TwinLeaf]:
-    """The twin's leaves as they are on this disk, whatever they hash to."""
-    found = dict[bytes, TwinLeaf]()
-    for prefix in (properties_prefix(twin_id), relationships_prefix(twin_id)):
-        for key, raw in trees.values_at(prefix, height).items():
-            place = leaf_place(key)
-            if place is not None:
-                found[place.key] = twin_leaf(place.key, raw)
-    return found
-
-
-def _leaf_difference(own: TwinLeaf | None, certified: TwinLeaf | None) -> str | None:
+def _leaf_difference(noun: str, own: TwinLeaf | None, certified: TwinLeaf | None) -> str | None:
     if own == certified:
         return None
     here, there = (_record(leaf) for leaf in (own, certified))
@@ -98,7 +84,8 @@ def _leaf_difference(own: TwinLeaf | None, certified: TwinLeaf | None) -> str | 
         by = _transaction(here or there)
     else:
         by = f"{_transaction(here)} here, {_transaction(there)} certified"
-    return f"{_shown(here)} here, {_shown(there)} certified, written by transaction {by}"
+    ours, theirs = _shown(noun, here), _shown(noun, there)
+    return f"{ours} here, {theirs} certified, written by transaction {by}"
 
 
 def _record(leaf: TwinLeaf | None) -> dict[str, CanonicalValue]:
@@ -111,10 +98,10 @@ def _record(leaf: TwinLeaf | None) -> dict[str, CanonicalValue]:
     return record if isinstance(record, dict) else {"value": record}
 
 
-def _shown(record: dict[str, CanonicalValue]) -> str:
+def _shown(noun: str, record: dict[str, CanonicalValue]) -> str:
     if not record:
         return "nothing"
-    return repr(record["value"]) if "value" in record else "a relationship"
+    return repr(record["value"]) if "value" in record else f"a {noun}"
 
 
 def _transaction(record: dict[str, CanonicalValue]) -> str:

@@ -7,12 +7,7 @@ it may not read.
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Final
 
-from twinledger.consortium.governed import CONFIGURATION_KEY
-from twinledger.consortium.members import CONSORTIUM_KEY
-from twinledger.consortium.proposals import COUNT_KEY
-from twinledger.consortium.protocol import PROTOCOL_KEY
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
@@ -21,13 +16,8 @@ from twinledger.node.services.updates import updates_of
 from twinledger.node.services.visibility import Sight
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import PropertyClaim, StateClaim
-from twinledger.twins.access_rules import WHOLE_TWIN
-from twinledger.twins.policy import POLICIES
-from twinledger.twins.state_keys import TWINS
+from twinledger.twins.state_kinds import Readers, StateLeafKind, kind_of, twin_leaf_kind
 from twinledger.v1 import twin_service_pb2 as pb
-
-_PUBLIC: Final = frozenset({CONSORTIUM_KEY, PROTOCOL_KEY, COUNT_KEY, CONFIGURATION_KEY})
-_PUBLIC_PREFIXES: Final = (b"identity/", b"proposal/")
 
 
 @dataclass(slots=True)
@@ -50,8 +40,9 @@ class ProofSight:
         return [key for key in keys if self.reads(twin_id, key)]
 
     def reads(self, twin_id: TwinId, key: bytes) -> bool:
-        """Whether the caller may read a key of a twin's tree."""
-        return self.sight.reads(twin_id, key.decode("ascii", "replace"))
+        """Whether the caller may read a key of a twin's tree; BAD_REQUEST for an unknown kind."""
+        kind = twin_leaf_kind(key, Code.BAD_REQUEST)
+        return self.sight.reads_kind(kind, twin_id, key.decode("ascii", "replace"))
 
     def require_whole(self) -> None:
         """Refuse a caller from whom something is hidden, with ACCESS_DENIED."""
@@ -59,17 +50,19 @@ class ProofSight:
             raise _denied("it is for admins and auditors")
 
     def require_state(self, key: bytes) -> None:
-        """Refuse a key of the state whose value the caller may not read, with ACCESS_DENIED."""
-        if self.sight.whole or key in _PUBLIC or key.startswith(_PUBLIC_PREFIXES):
+        """Checks that the caller may read a key of the state tree.
+
+        Raises:
+            LedgerError: ACCESS_DENIED, also for a key of no known kind; BAD_TWIN_ID.
+        """
+        if self.sight.whole:
             return
-        if key.startswith(TWINS) and self.knows(_twin_in(key, TWINS)):
+        kind = kind_of(key, Code.ACCESS_DENIED)
+        if kind.readers is Readers.EVERYONE:
             return
-        if key.startswith(POLICIES):
-            twin_id = _twin_in(key, POLICIES)
-            # Whoever administers the whole twin sees every rule.
-            if self.knows(twin_id) and self.sight.sees_rule(twin_id, WHOLE_TWIN, ()):
-                return
-        raise _denied("a value that is not shown to this identity")
+        of_twin = isinstance(kind, StateLeafKind) and kind.readers is not Readers.NOBODY_ELSE
+        if not (of_twin and self.sight.reads_kind(kind, _twin_in(key, kind.prefix))):
+            raise _denied("a value that is not shown to this identity")
 
     def require_no_neighbour(self, claim: StateClaim | PropertyClaim) -> None:
         """Refuse proofs of absence that would show another key to who may not read everything."""

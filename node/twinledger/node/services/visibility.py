@@ -6,6 +6,7 @@ while no block comes.
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Self
 
 from twinledger.consortium.identities import IdentityRecord
@@ -14,11 +15,12 @@ from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.access import READ_ALL, Access
-from twinledger.twins.access_rules import RELATIONSHIPS, Permission, subjects_of
+from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, subjects_of
 from twinledger.twins.operations.registry import disclose
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import Property, Relationship, Twin
+from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, Readers, StateKind
 from twinledger.v1 import twin_service_pb2 as pb
 
 
@@ -67,11 +69,29 @@ class Sight:
         """Whether the caller may read a path of a twin."""
         return self.whole or self._may(twin_id, Permission.READ, path)
 
+    def reads_kind(self, kind: StateKind, twin_id: TwinId, leaf_key: str = WHOLE_TWIN) -> bool:
+        """Whether the caller may read a record of a state kind.
+
+        `twin_id` and `leaf_key` matter only if the kind's readers depend on a twin.
+        """
+        if self.whole:
+            return True
+        match kind.readers:
+            case Readers.NOBODY_ELSE:
+                return False
+            case Readers.EVERYONE:
+                return True
+            case Readers.TWIN_READERS:
+                return self.knows(twin_id)
+            case Readers.TWIN_ADMINISTRATORS:
+                return self.knows(twin_id) and self.sees_rule(twin_id, WHOLE_TWIN, ())
+            case Readers.PATH_READERS:
+                return self.reads(twin_id, leaf_key)
+
     def properties(self, twin: Twin, every: Iterable[Property]) -> tuple[Property, ...]:
         """Return those of a twin's properties that the caller may read."""
-        return tuple(
-            [item for item in every if self.reads(twin.twin_id, f"{item.section}/{item.path}")]
-        )
+        reads = partial(self.reads_kind, PROPERTY, twin.twin_id)
+        return tuple([item for item in every if reads(f"{item.section}/{item.path}")])
 
     def relationships(self, twin_id: TwinId, every: Iterable[Relationship]) -> list[Relationship]:
         """Return those of a twin's relationships that the caller may read."""
@@ -79,7 +99,7 @@ class Sight:
 
     def relates(self, twin_id: TwinId, name: str, target_id: str) -> bool:
         """Whether the caller may read one relationship of a twin."""
-        return self.reads(twin_id, f"{RELATIONSHIPS}/{name}/{target_id}")
+        return self.reads_kind(RELATIONSHIP, twin_id, f"{RELATIONSHIPS}/{name}/{target_id}")
 
     def update(self, update: pb.TwinUpdate) -> pb.TwinUpdate:
         """Return an update as the caller may read it."""

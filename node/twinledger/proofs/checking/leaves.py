@@ -8,7 +8,8 @@ from twinledger.ledger.canonical import CanonicalValue, decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.rendering import shown_value
 from twinledger.proofs.claims import DisclosedLeaf
-from twinledger.twins.tree import RELATIONSHIPS, TwinLeaf
+from twinledger.twins import state_kinds
+from twinledger.twins.tree import TwinLeaf
 
 
 def twin_leaf(leaf: DisclosedLeaf) -> TwinLeaf:
@@ -29,11 +30,10 @@ def shown(leaf: DisclosedLeaf) -> dict[str, Any]:
 
 
 def all_shown(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
-    """All leaves for programs, properties and relationships apart."""
-    found: dict[str, Any] = {"properties": [], "relationships": []}
+    """All leaves for programs, in one list for each kind; PROOF_PROPERTY for an unknown kind."""
+    found: dict[str, Any] = {kind.plural: [] for kind in state_kinds.TABLE.leaf_kinds}
     for leaf in leaves:
-        kind = "relationships" if leaf.key.startswith(RELATIONSHIPS) else "properties"
-        found[kind].append(shown(leaf))
+        found[state_kinds.twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY).plural].append(shown(leaf))
     return found
 
 

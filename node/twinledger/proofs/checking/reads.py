@@ -34,7 +34,8 @@ from twinledger.proofs.claims import (
     ValueProof,
 )
 from twinledger.twins.records import Twin
-from twinledger.twins.state_keys import is_twin_leaf, twin_key
+from twinledger.twins.state_keys import twin_key
+from twinledger.twins.state_kinds import state_leaf_kind
 from twinledger.twins.tree_proof import verify_leaf
 
 _OTHER_TWINS = "that there are no other twins, and that these have nothing else"
@@ -112,8 +113,7 @@ def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedCla
 
 
 def _check_value(header: BlockHeader, shown: ValueProof) -> None:
-    if is_twin_leaf(shown.key):
-        raise LedgerError(Code.PROOF_STATE, "that is no leaf of the state tree but of a twin's")
+    state_leaf_kind(shown.key, Code.PROOF_STATE)
     proof = StateProof.decode(shown.proof)
     if shown.value is None:
         verify_absence(header.state_root, shown.key, proof)

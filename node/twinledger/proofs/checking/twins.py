@@ -12,8 +12,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.limits import MOST_PATH_DEPTH
-from twinledger.ledger.names import Section, TwinId
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import plural, time_text
@@ -27,7 +26,7 @@ from twinledger.proofs.claims import (
     TwinClaim,
     TwinProof,
 )
-from twinledger.twins.access_rules import RELATIONSHIPS
+from twinledger.twins import state_kinds
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
@@ -61,8 +60,11 @@ def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
 def check_twin(claim: TwinClaim, head: Checkpoint) -> CheckedClaim:
     """A whole twin."""
     header, twin, shown = whole_twin(claim.id, claim.twin, claim.leaves, head)
-    count = f"{plural(len(shown['properties']), 'property', 'properties')} and "
-    count += plural(len(shown["relationships"]), "relationship", "relationships")
+    *counts, last = [
+        plural(len(shown[kind.plural]), kind.name, kind.plural)
+        for kind in state_kinds.TABLE.leaf_kinds
+    ]
+    count = f"{', '.join(counts)} and {last}"
     said = (*introduced(header, twin), f"It had exactly {count}: they are all in this file.")
     return CheckedClaim(header, said, (AGREED,), {"twin": {**twin_facts(twin), **shown}})
 
@@ -88,15 +90,8 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
 
 def _check_leaf_key(key: bytes) -> None:
     """Refuses a key that no twin can have: its absence would read like that of another one."""
-    kind, _, rest = key.decode("ascii", "replace").partition("/")
-    if kind == RELATIONSHIPS:
-        name, _, target = rest.partition("/")
-        names.relationship(name)
-        names.twin_id(target)
-    elif kind in tuple(Section):
-        names.path(rest, MOST_PATH_DEPTH)
-    else:
-        raise LedgerError(Code.PROOF_PROPERTY, f"no twin has anything at {names.quoted(key)}")
+    kind = state_kinds.twin_leaf_kind(key, Code.PROOF_PROPERTY)
+    kind.check_name(key.decode("ascii", "replace").partition("/")[2])
 
 
 def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:

@@ -12,15 +12,14 @@ from twinledger.ledger.trees.state_prover import prove
 from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
-from twinledger.twins.records import Twin, twin_leaf, written_height
-from twinledger.twins.state_keys import (
-    LeafPlace,
-    is_twin_leaf,
-    leaf_place,
+from twinledger.twins.records import Twin, written_height
+from twinledger.twins.state_keys import twin_key
+from twinledger.twins.state_kinds import (
+    LeafPosition,
     leaf_record_key,
-    properties_prefix,
-    relationships_prefix,
-    twin_key,
+    state_leaf_kind,
+    twin_leaf,
+    twin_leaves,
 )
 from twinledger.twins.tree import TwinLeaf, prove_leaf
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves
@@ -69,10 +68,9 @@ class ChainProofs:
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED; PRUNED, naming the oldest height that can be proven;
-                BAD_REQUEST for a key of a twin's own tree; DATA_DAMAGED.
+                BAD_REQUEST for a key of a twin's own tree or of no known kind; DATA_DAMAGED.
         """
-        if is_twin_leaf(key):
-            raise LedgerError(Code.BAD_REQUEST, "that is no leaf of the state tree but of a twin's")
+        state_leaf_kind(key, Code.BAD_REQUEST)
         self._check_kept(height)
         state_root = self._chain.header(height).state_root
         proof = prove(self._chain, Branch(state_root, height), key)
@@ -103,8 +101,10 @@ class ChainProofs:
         `key` is that of the leaf: `reported/PATH`, `desired/PATH` or `relationship/NAME/TARGET`.
 
         Raises:
-            LedgerError: HEIGHT_NOT_REACHED, PRUNED, DATA_DAMAGED.
+            LedgerError: HEIGHT_NOT_REACHED, PRUNED, DATA_DAMAGED; BAD_REQUEST for a key of no
+                known kind.
         """
+        record_key = leaf_record_key(LeafPosition(twin_id, key), Code.BAD_REQUEST)
         twin = self.state(twin_key(twin_id), height)
         if twin.value is None:
             return ProvenLeaf(twin, None, None)
@@ -112,22 +112,16 @@ class ChainProofs:
         proof = prove_leaf(self._chain, twin_id, tree, key)
         if proof.end is not End.LEAF:
             return ProvenLeaf(twin, None, proof)
-        record_key = leaf_record_key(LeafPlace(twin_id, key)) or b""
         with _held_against(_other_leaves(twin_id, height)):
             leaf = twin_leaf(key, self._chain.trees.value_at(record_key, height) or b"")
             verify_leaf(tree.hash, leaf, proof)
         return ProvenLeaf(twin, leaf, proof)
 
     def _leaves(self, twin_id: TwinId, height: int) -> tuple[TwinLeaf, ...]:
-        found: dict[bytes, TwinLeaf] = {}
-        for prefix in (properties_prefix(twin_id), relationships_prefix(twin_id)):
-            for key, raw in self._chain.trees.values_at(prefix, height).items():
-                place = leaf_place(key)
-                if place is not None:
-                    found[place.key] = twin_leaf(place.key, raw)
-        # What a later block created is not part of it.
-        kept = [leaf for leaf in found.values() if written_height(leaf) <= height]
-        return tuple(sorted(kept))
+        trees = self._chain.trees
+        leaves = twin_leaves(lambda prefix: trees.values_at(prefix, height).items(), twin_id)
+        # Leaves that a later block created are not part of it.
+        return tuple(sorted([leaf for leaf in leaves.values() if written_height(leaf) <= height]))
 
     def history_root(self, size: int) -> bytes:
         """Return the history tree's root when it had so many leaves.

@@ -25,7 +25,7 @@ from twinledger.storage.chain.records import (
     decode_receipts,
     decode_update,
     header_key,
-    incoming_prefix,
+    index_key,
     receipts_key,
     tally_key,
     transaction_key,
@@ -35,6 +35,7 @@ from twinledger.storage.chain.records import (
 from twinledger.storage.chain.trees import ChainTrees, PageCache
 from twinledger.storage.disk.database import View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
+from twinledger.twins.state_kinds import INCOMING, StateIndex
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,11 +238,16 @@ class ChainReader:
         found = islice(self._view.scan(start, stop), limit)
         return tuple([decode_update(key, record) for key, record in found])
 
+    def scan_index(self, index: StateIndex, prefix: bytes) -> Iterator[bytes]:
+        """Yields the keys of an index that begin with a prefix, ascending, without the prefix."""
+        start = index_key(index, prefix)
+        for key, _ in self._view.scan(start, after_prefix(start)):
+            yield key[len(start) :]
+
     def incoming(self, target_id: str) -> Iterator[tuple[str, str]]:
-        """Yield the (name, source) of every relationship that points to a twin."""
-        prefix = incoming_prefix(target_id)
-        for key, _ in self._view.scan(prefix, after_prefix(prefix)):
-            name, _, source = key[len(prefix) :].decode().partition("/")
+        """Yields the (name, source) of every relationship that points to a twin."""
+        for key in self.scan_index(INCOMING, f"{target_id}/".encode()):
+            name, _, source = key.decode().partition("/")
             yield name, source
 
 

@@ -4,6 +4,8 @@ import struct
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from twinledger.twins import state_kinds
+
 
 class Named(NamedTuple):
     """A record, and the height of the block that wrote it; None when the record does not tell."""
@@ -14,6 +16,8 @@ class Named(NamedTuple):
 
 def name_record(key: bytes, value: bytes) -> Named:
     """Name a record by its key and by the value it should have; neither need be well-formed."""
+    if index := state_kinds.TABLE.indexes.get(key[:1]):
+        return Named(f"{index.name} '{_text(key[1:])}'", None)
     try:
         return _NAMES[key[:1]](key[1:], value)
     except (KeyError, ValueError, struct.error):
@@ -58,10 +62,6 @@ def _update(key: bytes, value: bytes) -> Named:
     return Named(f"place of update {version} of twin '{_text(twin)}'", _number(value))
 
 
-def _incoming(key: bytes, _: bytes) -> Named:
-    return Named(f"incoming relationship '{_text(key)}'", None)
-
-
 def _tally(key: bytes, _: bytes) -> Named:
     return Named(f"count at '{_text(key)}'", None)
 
@@ -93,7 +93,6 @@ _NAMES: Final[dict[bytes, Callable[[bytes, bytes], Named]]] = {
     b"c": _of_block("consortium after height"),
     b"g": _of_block("list of what was made stale by block"),
     b"h": _of_block("header of height"),
-    b"i": _incoming,
     b"k": _tally,
     b"m": _history,
     b"n": _page,

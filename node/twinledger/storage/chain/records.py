@@ -4,7 +4,6 @@ a                           applied height: u64
 b                           the oldest height whose receipts are kept: u64, nothing for 0
 c height u64                the consortium's leaf after a block that changed it
 h height u64                header: its 185 bytes
-i TARGET / NAME / SOURCE    empty: a relationship, found from its target
 k KEY                       how many things ``twins.tallies`` counts at KEY: u64, nothing for 0
 r height u64                receipts: for each one its length u32 and its bytes; last, in the same
                             form, the refusals, which no hash covers
@@ -15,6 +14,10 @@ u TWIN 0x00 version u64     the update to that version: height u64, transaction 
 v height u64                the same updates by their block, for snapshots: for each one its length
                             u32, version u64, transaction u32, operation u32, transaction id 32,
                             TWIN; nothing for a block without any
+
+The indexes of ``twins.state_kinds``, each under its own tag, with empty values:
+
+i TARGET / NAME / SOURCE    the relationships that point to a twin
 
 The Merkle trees:
 
@@ -33,17 +36,19 @@ from typing import Final, NamedTuple
 
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.execution.results import Execution
+from twinledger.ledger.errors import Code, invariant
 from twinledger.ledger.receipt import encode_refusals
 from twinledger.ledger.trees.history_tree import Place
 from twinledger.ledger.trees.state_tree_page import PageKey
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
+from twinledger.twins.state_kinds import StateIndex, kind_of
 
 APPLIED_KEY: Final = b"a"
 RECEIPTS_FROM_KEY: Final = b"b"
 OLDEST_KEY: Final = b"p"
 STATE_PREFIX: Final = b"s"
 _REPLACED: Final = b"o"
-RELATIONSHIPS: Final = b"relationship/"
+_OWN_TAGS: Final = b"abcghkmnoprstuv"
 
 _HEIGHT: Final = struct.Struct(">Q")
 _NUMBERED: Final = struct.Struct(">cQ")
@@ -94,15 +99,24 @@ def transaction_key(transaction_id: bytes) -> bytes:
     return b"t" + transaction_id
 
 
-def incoming_prefix(target_id: str) -> bytes:
-    """Return what the keys of all relationships to a twin begin with."""
-    return f"i{target_id}/".encode()
+def index_key(index: StateIndex, key: bytes) -> bytes:
+    """Returns the key under which the database keeps a key of an index."""
+    invariant(index.tag not in _OWN_TAGS, "an index has the tag of other records of the chain")
+    return index.tag + key
 
 
-def incoming_key(relationship: bytes) -> bytes:
-    """Return the key under which a relationship, given by its key in the state, is found back."""
-    _, source, name, target = relationship.split(b"/")
-    return b"i" + b"/".join((target, name, source))
+def index_changes(key: bytes, previous: bytes | None, value: bytes | None) -> Iterator[Change]:
+    """Yields the changes to all indexes when a record of the state changes; None is no record.
+
+    Raises:
+        LedgerError: INTERNAL, if the key is of no known state kind.
+    """
+    for index in kind_of(key, Code.INTERNAL).indexes:
+        # A batch is written in order, so a key that both values have stays.
+        for record, entry in ((previous, None), (value, b"")):
+            if record is not None:
+                for each in index.keys(key, record):
+                    yield index_key(index, each), entry
 
 
 def tally_key(key: bytes) -> bytes:
@@ -138,7 +152,7 @@ def after_prefix(prefix: bytes) -> bytes:
 
 
 def changes_of(execution: Execution) -> Iterator[Change]:
-    """Yield everything of one block, to be written as one batch."""
+    """Yields the records that follow from a block alone: all but those of trees and indexes."""
     height = execution.header.height
     yield APPLIED_KEY, _HEIGHT.pack(height)
     yield header_key(height), execution.header_bytes
@@ -148,8 +162,6 @@ def changes_of(execution: Execution) -> Iterator[Change]:
         yield STATE_PREFIX + key, value
         if key == CONSORTIUM_KEY:
             yield consortium_key(height), value
-        if key.startswith(RELATIONSHIPS):
-            yield incoming_key(key), None if value is None else b""
     yield from tally_changes(execution.tallies)
     ids = {index: transaction_id for transaction_id, index in execution.consumed}
     for index, transaction_id in ids.items():

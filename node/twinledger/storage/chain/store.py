@@ -37,6 +37,7 @@ from twinledger.storage.chain.records import (
     encode_height,
     encode_list,
     history_key,
+    index_changes,
     page_key,
     receipts_key,
     replaced_key,
@@ -195,7 +196,7 @@ class ChainStore(ChainReader):
 
     def _changes(self, execution: Execution, oldest: int) -> Iterator[Change]:
         yield from changes_of(execution)
-        yield from tree_changes(self, execution)
+        yield from _tree_and_index_changes(self, execution)
         yield from pruning_changes(self._database, self._oldest, oldest)
 
     def _keep_pages(self, tree: TreeUpdate) -> None:
@@ -285,28 +286,22 @@ def _exists(path: Path) -> bool:
         raise os_failure("look at the folder 'chain'", error) from error
 
 
-def tree_changes(chain: ChainReader, execution: Execution) -> Iterator[Change]:
-    """Yield what a block writes into the trees; `chain` is still of its parent."""
+def _tree_and_index_changes(chain: ChainReader, execution: Execution) -> Iterator[Change]:
+    """Yields a block's changes to the trees and indexes. `chain` is still at its parent."""
     height = execution.header.height
     for page, content in execution.tree.pages.items():
         yield page_key(page), content.encode()
     stale = [page_key(page) for page in execution.tree.stale]
-    for key, value in _replaced(chain, execution):
-        stale.append(key)
-        yield key, value
+    for key, value in execution.writes.items():
+        previous = chain.get(key)
+        yield from index_changes(key, previous, value)
+        if previous is not None and previous != value:
+            stale.append(replaced_key(key, height))
+            yield stale[-1], previous
     if stale:  # always, but for genesis: every other block replaces the root's page
         yield stale_key(height), encode_list(stale)
     for place, found in append(chain.trees, height, execution.header_bytes).items():
         yield history_key(place), found
-
-
-def _replaced(chain: ChainReader, execution: Execution) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the values that a block changes or deletes, as they are kept for older heights."""
-    height = execution.header.height
-    for key, value in execution.writes.items():
-        before = chain.get(key)
-        if before is not None and before != value:
-            yield replaced_key(key, height), before
 
 
 def next_oldest(oldest: int, height: int, kept_heights: int, certified: int) -> int:

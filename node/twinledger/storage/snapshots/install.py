@@ -42,7 +42,7 @@ from twinledger.storage.chain.records import (
     encode_location,
     header_key,
     history_key,
-    incoming_key,
+    index_changes,
     page_key,
     receipts_key,
     tally_changes,
@@ -66,16 +66,16 @@ from twinledger.storage.snapshots.content import (
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.format import Manifest, Pair, snapshot_invalid
 from twinledger.twins.history import next_head
-from twinledger.twins.records import Twin, twin_leaf
-from twinledger.twins.state_keys import (
-    TWINS,
-    is_twin_leaf,
-    leaf_place,
-    properties_prefix,
-    relationships_prefix,
+from twinledger.twins.records import Twin
+from twinledger.twins.state_keys import TWINS
+from twinledger.twins.state_kinds import (
+    StateKind,
+    StateLeafKind,
+    TwinLeafKind,
+    kind_of,
+    twin_leaves,
 )
-from twinledger.twins.tallies import count_leaf
-from twinledger.twins.tree import RELATIONSHIPS, TwinLeaf, update_tree
+from twinledger.twins.tree import update_tree
 
 _BATCH_BYTES: Final = 1 << 20
 """Of records written, and of leaves put into a tree, at once."""
@@ -144,8 +144,7 @@ class _Installation:
         self._write(self._updates_by_twin())
         self._write(self._histories())
         self._write(self._window())
-        self._write(self._incoming())
-        self._count_leaves()
+        self._derive_from_state()
         self._database.write([], sync=True)
 
     def _write(self, changes: Iterable[Change]) -> None:
@@ -200,10 +199,8 @@ class _Installation:
 
     def _grow_state_tree(self, head: BlockHeader) -> None:
         """Put the state into a tree, part by part, and hold its root against the head."""
-        state = self._chain.scan(b"")
-        own = ((key, value) for key, value in state if not is_twin_leaf(key))
         parent: Branch | None = None
-        for part in _batches(own):
+        for part in _batches(self._state_of(StateLeafKind)):
             done = update(self._pages, parent, head.height, dict(part))
             self._put(_page_changes(done))
             parent = Branch(done.root, head.height)
@@ -214,7 +211,7 @@ class _Installation:
         """Put the properties and relationships of each twin into its tree."""
         placed = 0
         for twin in self._twins():
-            leaves = self._leaves(twin.twin_id)
+            leaves = twin_leaves(self._chain.scan, twin.twin_id)
             empty = Branch(EMPTY, 0)
             done = update_tree(self._pages, twin.twin_id, empty, twin.property_height, leaves)
             if (done.root if done else EMPTY) != twin.property_root:
@@ -222,21 +219,31 @@ class _Installation:
             if done is not None:
                 self._put(_page_changes(done))
             placed += len(leaves)
-        if placed != sum(1 for key, _ in self._chain.scan(b"") if is_twin_leaf(key)):
+        if placed != sum(1 for _ in self._state_of(TwinLeafKind)):
             raise snapshot_invalid("it has properties of twins that there are not")
 
     def _twins(self) -> Iterator[Twin]:
         for key, raw in self._chain.scan(TWINS):
             yield Twin.decode(TwinId(key[len(TWINS) :].decode()), raw)
 
-    def _leaves(self, twin_id: TwinId) -> dict[bytes, TwinLeaf | None]:
-        found: dict[bytes, TwinLeaf | None] = {}
-        for prefix in (properties_prefix(twin_id), relationships_prefix(twin_id)):
-            for key, raw in self._chain.scan(prefix):
-                place = leaf_place(key)
-                if place is not None:
-                    found[place.key] = twin_leaf(place.key, raw)
-        return found
+    def _state_of(self, sort: type[StateKind]) -> Iterator[Pair]:
+        """Yields the records of the state whose kinds are of one sort. Refuses unknown kinds."""
+        for key, raw in self._chain.scan(b""):
+            if isinstance(kind_of(key, Code.SNAPSHOT_INVALID), sort):
+                yield key, raw
+
+    def _derive_from_state(self) -> None:
+        """Checks the form of each record, and builds indexes and tallies as if all were new."""
+        for part in _batches(self._chain.scan(b"")):
+            draft, entries = Overlay(self._chain), list[Change]()
+            for key, raw in part:
+                kind = kind_of(key, Code.SNAPSHOT_INVALID)
+                if isinstance(kind, StateLeafKind):
+                    kind.decode(key[len(kind.prefix) :].decode(), raw)
+                if kind.count is not None:
+                    kind.count(draft, key, raw)
+                entries += index_changes(key, None, raw)
+            self._put([*entries, *tally_changes(draft.tallies)])
 
     # Receipts.
 
@@ -313,19 +320,6 @@ class _Installation:
             place.height,
             Timestamp(self._chain.header(place.height).time_us),
         )
-
-    def _incoming(self) -> Iterator[Change]:
-        for key, _ in self._chain.scan(RELATIONSHIPS):
-            yield incoming_key(key), b""
-
-    def _count_leaves(self) -> None:
-        """Count the leaves of all twins as if they appeared now."""
-        leaves = ((key, raw) for key, raw in self._chain.scan(b"") if is_twin_leaf(key))
-        for part in _batches(leaves):
-            draft = Overlay(self._chain)
-            for key, raw in part:
-                count_leaf(draft, key, raw)
-            self._put(tally_changes(draft.tallies))
 
 
 class _Pages:

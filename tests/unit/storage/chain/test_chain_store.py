@@ -87,17 +87,19 @@ def test_the_state_is_what_the_last_write_said(node: Node) -> None:
 
 
 def test_a_scan_keeps_to_its_prefix(node: Node) -> None:
-    node.commit(dict.fromkeys([b"twi", b"twin", b"twin/", b"twin/\xff\xff", b"twin0", b"u"], b""))
-    assert [key for key, _ in node.chain.scan(b"twin/")] == [b"twin/", b"twin/\xff\xff"]
+    keys = [b"proposal/", b"proposal/\xff\xff", b"proposals", b"policy/", b"protocol", b"twin/"]
+    node.commit(dict.fromkeys(keys, b""))
+    assert [key for key, _ in node.chain.scan(b"proposal/")] == keys[:2]
     assert next(key for key, _ in node.chain.scan(b"")) == b"consortium"
     assert len(list(node.chain.scan(b""))) == 7
 
 
 def test_a_scan_goes_on_after_a_key(node: Node) -> None:
-    node.commit(dict.fromkeys([b"twin/a", b"twin/b", b"twin/c", b"twine"], b""))
-    assert [k for k, _ in node.chain.scan_after(b"twin/", b"twin/a")] == [b"twin/b", b"twin/c"]
-    assert next(k for k, _ in node.chain.scan_after(b"twin/", b"")) == b"twin/a"
-    assert list(node.chain.scan_after(b"twin/", b"twin/c")) == []
+    a, b, c = b"proposal/a", b"proposal/b", b"proposal/c"
+    node.commit(dict.fromkeys([a, b, c, b"proposals"], b""))
+    assert [k for k, _ in node.chain.scan_after(b"proposal/", a)] == [b, c]
+    assert next(k for k, _ in node.chain.scan_after(b"proposal/", b"")) == a
+    assert list(node.chain.scan_after(b"proposal/", c)) == []
 
 
 @pytest.mark.parametrize(

@@ -135,10 +135,8 @@ def grown(ledger: Ledger, blocks: int, seed: int) -> None:
 KEYS = [
     *(f"{section}/{path}".encode() for section in ("reported", "desired") for path in PATHS),
     *(b"relationship/feeds/" + twin.encode() for twin in TWINS),
-    b"",
-    b"reported",
-    b"other/kind",
 ]
+UNKNOWN_KEYS = [b"", b"reported", b"other/kind"]
 
 
 def check_height(ledger: Ledger, proofs: ChainProofs, height: int) -> None:
@@ -163,6 +161,9 @@ def check_height(ledger: Ledger, proofs: ChainProofs, height: int) -> None:
         leaves = naive_leaves(state, twin_id)
         assert [leaf.key for leaf in shown] == sorted(leaves)
         assert {leaf.key: (leaf.salt, leaf.record) for leaf in shown} == leaves
+        for unknown in UNKNOWN_KEYS:
+            with refused(Code.BAD_REQUEST):
+                proofs.twin_property(twin_id, unknown, height)
         for asked in KEYS:
             twin, leaf, way = proofs.twin_property(twin_id, asked, height)
             assert twin == (value, proof)

@@ -1,0 +1,317 @@
+"""The table of state kinds: every family of records in the agreed state.
+
+A row gives a kind's key prefix, the form of its records, who may read them, and the indexes and
+tallies derived from them. Execution, storage, snapshots, proofs, visibility and audits read this
+table and know no list of their own, so a new kind or index is one entry in `TABLE`. A key that
+belongs to no kind is an error for all of them.
+
+There are two sorts of kinds. A `StateLeafKind` is hashed into the state tree. A `TwinLeafKind` is
+hashed into the tree of one twin, under a key without the twin's id:
+
+    property/ID/reported/PATH       in the state is     reported/PATH               in ID's tree
+    relationship/ID/NAME/TARGET     in the state is     relationship/NAME/TARGET    in ID's tree
+
+The table stands in `twins` because that is the lowest layer that knows all kinds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+from twinledger.consortium.convictions import Conviction
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import Consortium
+from twinledger.consortium.proposals import Proposal, proposal_count
+from twinledger.consortium.protocol import Protocol
+from twinledger.consortium.recovery.opening import read_recovery
+from twinledger.consortium.storing import decode_endorsement
+from twinledger.ledger import names
+from twinledger.ledger.canonical import MapForm
+from twinledger.ledger.errors import Code, LedgerError, invariant
+from twinledger.ledger.limits import MOST_PATH_DEPTH
+from twinledger.ledger.names import IdentityName, Section, TwinId
+from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
+from twinledger.twins import tallies
+from twinledger.twins.policy import POLICIES, Policy
+from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, Twin
+from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TWINS
+from twinledger.twins.tree import TwinLeaf
+
+
+class Readers(Enum):
+    """The identities that may read a kind's records, besides admins and auditors, who read all.
+
+    The last three need a twin: its id follows the kind's prefix.
+    """
+
+    NOBODY_ELSE = auto()
+    EVERYONE = auto()
+    TWIN_READERS = auto()
+    """Those who may read any part of the twin."""
+    TWIN_ADMINISTRATORS = auto()
+    """Those who may administer the whole twin."""
+    PATH_READERS = auto()
+    """Those whom the twin's policy lets read the leaf's key."""
+
+
+@dataclass(frozen=True, slots=True)
+class StateIndex:
+    """An index that every node derives from the records of one kind. No hash covers it.
+
+    Attributes:
+        name: The name of one entry, for the findings of an audit.
+        tag: One byte that precedes its keys in the chain's database. Capital letters are free.
+        keys: Returns the index keys of a record, given its key and value. When a record changes,
+            storage deletes the keys of the old value and writes those of the new one, so no two
+            records may share an index key.
+    """
+
+    name: str
+    tag: bytes
+    keys: Callable[[bytes, bytes], Iterable[bytes]]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StateKind:
+    """A family of records in the agreed state.
+
+    Attributes:
+        prefix: The first segment of its keys with the slash, or the whole key of a single record.
+        readers: The identities that may read its records.
+        indexes: The indexes derived from its records.
+        count: Adds a record, given its key and value, to the tallies when a snapshot is installed.
+            None if the kind's operations keep no tallies.
+    """
+
+    prefix: bytes
+    readers: Readers
+    indexes: tuple[StateIndex, ...] = ()
+    count: Callable[[StateDraft, bytes, bytes], None] | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StateLeafKind(StateKind):
+    """A kind whose records are leaves of the state tree.
+
+    Attributes:
+        decode: Decodes a record, given its key without the prefix and its value.
+    """
+
+    decode: Callable[[str, bytes], object]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TwinLeafKind(StateKind):
+    """A kind whose records are leaves of a twin's tree. Their keys are PREFIX ID / REST.
+
+    Attributes:
+        name: The noun for one record.
+        plural: The noun for several. A verified proof lists the records under it.
+        form: The canonical map of a record. It has the keys `origin` and `salt`.
+        check_name: Raises a LedgerError unless a leaf's key can have this text after its first
+            segment.
+        sections: If given, REST begins with one of them and is the leaf's key. Otherwise the
+            leaf's key is PREFIX REST.
+    """
+
+    name: str
+    plural: str
+    form: MapForm
+    check_name: Callable[[str], object]
+    sections: tuple[bytes, ...] = ()
+
+
+class KindTable:
+    """State kinds, looked up by the first segment of a key."""
+
+    def __init__(self, *kinds: StateKind) -> None:
+        """Refuses, with INTERNAL, kinds that are incomplete or collide."""
+        self.kinds = kinds
+        self.leaf_kinds = tuple([kind for kind in kinds if isinstance(kind, TwinLeafKind)])
+        self.by_prefix = {kind.prefix: kind for kind in kinds}
+        self.by_leaf_prefix: dict[bytes, TwinLeafKind] = {}
+        self.indexes = {index.tag: index for kind in kinds for index in kind.indexes}
+        invariant(len(self.by_prefix) == len(kinds), "two state kinds have one prefix")
+        invariant(all(_first_segment(p) == p for p in self.by_prefix), "a prefix is one segment")
+        tags = [index.tag for kind in kinds for index in kind.indexes if len(index.tag) == 1]
+        invariant(tags == list(self.indexes), "each index has one byte of its own as its tag")
+        for kind in self.leaf_kinds:
+            invariant({"origin", "salt"} <= set(kind.form.keys), "a leaf has origin and salt")
+            for prefix in kind.sections or (kind.prefix,):
+                invariant(prefix not in self.by_leaf_prefix, "two leaf kinds have one prefix")
+                self.by_leaf_prefix[prefix] = kind
+
+
+def _first_segment(key: bytes) -> bytes:
+    return key[: key.find(b"/") + 1] or key
+
+
+def _incoming_keys(key: bytes, _value: bytes) -> Iterator[bytes]:
+    _, source, name, target = key.split(b"/")
+    yield b"/".join((target, name, source))
+
+
+def _check_relationship_name(text: str) -> None:
+    name, _, target = text.partition("/")
+    names.relationship(name)
+    names.twin_id(target)
+
+
+def _state_leaf(
+    prefix: bytes, readers: Readers, decode: Callable[[bytes], object] = decode_leaf
+) -> StateLeafKind:
+    """Returns a kind without indexes whose records can be decoded without their keys."""
+    return StateLeafKind(prefix=prefix, readers=readers, decode=lambda _, raw: decode(raw))
+
+
+INCOMING: Final = StateIndex("incoming relationship", b"i", _incoming_keys)
+"""TARGET/NAME/SOURCE for every relationship: finds the relationships that point to a twin."""
+
+PROPERTY: Final = TwinLeafKind(
+    prefix=PROPERTIES,
+    readers=Readers.PATH_READERS,
+    name="property",
+    plural="properties",
+    form=PROPERTY_FORM,
+    check_name=lambda path: names.path(path, MOST_PATH_DEPTH),
+    sections=tuple([f"{section.value}/".encode() for section in Section]),
+    count=lambda state, key, _: tallies.add_property(state, key),
+)
+RELATIONSHIP: Final = TwinLeafKind(
+    prefix=RELATIONSHIPS,
+    readers=Readers.PATH_READERS,
+    name="relationship",
+    plural="relationships",
+    form=RELATIONSHIP_FORM,
+    check_name=_check_relationship_name,
+    indexes=(INCOMING,),
+    count=tallies.add_relationship,
+)
+
+TABLE = KindTable(
+    _state_leaf(b"consortium", Readers.EVERYONE, Consortium.decode),
+    _state_leaf(b"configuration", Readers.EVERYONE),
+    _state_leaf(b"protocol", Readers.EVERYONE, Protocol.decode),
+    _state_leaf(b"proposals", Readers.EVERYONE, proposal_count),
+    StateLeafKind(
+        prefix=b"proposal/",
+        readers=Readers.EVERYONE,
+        decode=lambda number, raw: Proposal.decode(int(number), raw),
+    ),
+    StateLeafKind(
+        prefix=b"identity/",
+        readers=Readers.EVERYONE,
+        decode=lambda name, raw: IdentityRecord.decode(IdentityName(name), raw),
+    ),
+    _state_leaf(b"recovery/", Readers.NOBODY_ELSE, read_recovery),
+    _state_leaf(b"evidence/", Readers.NOBODY_ELSE, Conviction.decode),
+    _state_leaf(b"endorsement/", Readers.NOBODY_ELSE, decode_endorsement),
+    _state_leaf(b"own-changes/", Readers.NOBODY_ELSE),
+    _state_leaf(b"dead-node/", Readers.NOBODY_ELSE),
+    _state_leaf(b"dead-key/", Readers.NOBODY_ELSE),
+    _state_leaf(b"dead-member/", Readers.NOBODY_ELSE),
+    StateLeafKind(
+        prefix=TWINS,
+        readers=Readers.TWIN_READERS,
+        decode=lambda twin_id, raw: Twin.decode(TwinId(twin_id), raw),
+    ),
+    _state_leaf(POLICIES, Readers.TWIN_ADMINISTRATORS, Policy.decode),
+    PROPERTY,
+    RELATIONSHIP,
+)
+"""Every kind of the agreed state. `docs/formats`, "State", lists the same kinds."""
+
+
+# Lookups. The caller knows where a key came from, so it names the code that refuses an unknown one.
+
+
+def kind_of(key: bytes, refusal: Code) -> StateKind:
+    """Returns the kind of a key of the state, or raises `refusal`."""
+    kind = TABLE.by_prefix.get(_first_segment(key))
+    if kind is None:
+        raise _unknown(key, refusal)
+    return kind
+
+
+def state_leaf_kind(key: bytes, refusal: Code) -> StateLeafKind:
+    """Returns the kind of a key of the state tree, or raises `refusal`."""
+    kind = kind_of(key, refusal)
+    if not isinstance(kind, StateLeafKind):
+        raise LedgerError(refusal, "that is no leaf of the state tree but of a twin's")
+    return kind
+
+
+def twin_leaf_kind(leaf_key: bytes, refusal: Code) -> TwinLeafKind:
+    """Returns the kind of a key of a twin's tree, or raises `refusal`."""
+    kind = TABLE.by_leaf_prefix.get(_first_segment(leaf_key))
+    if kind is None:
+        raise LedgerError(refusal, f"no twin has anything at {_displayed(leaf_key)}")
+    return kind
+
+
+def _unknown(key: bytes, refusal: Code) -> LedgerError:
+    return LedgerError(refusal, f"the key {_displayed(key)} is of no known state kind")
+
+
+def _displayed(key: bytes) -> str:
+    return names.quoted(key[:256])
+
+
+# Between records of the state and leaves of twins' trees.
+
+
+class LeafPosition(NamedTuple):
+    """The position of a leaf: the twin whose tree has it, and its key in that tree."""
+
+    twin_id: TwinId
+    key: bytes
+
+
+def leaf_position(key: bytes, refusal: Code) -> LeafPosition | None:
+    """Returns the position of a record in its twin's tree; None for a leaf of the state tree.
+
+    Raises:
+        LedgerError: `refusal`, if the key is of no known kind.
+    """
+    kind = kind_of(key, refusal)
+    if not isinstance(kind, TwinLeafKind):
+        return None
+    twin_id, slash, rest = key[len(kind.prefix) :].partition(b"/")
+    # Without the check of sections, a record could pose as the leaf of another kind.
+    if not (slash and twin_id.isascii()) or (kind.sections and not rest.startswith(kind.sections)):
+        raise _unknown(key, refusal)
+    return LeafPosition(TwinId(twin_id.decode()), rest if kind.sections else kind.prefix + rest)
+
+
+def leaf_record_key(position: LeafPosition, refusal: Code) -> bytes:
+    """Returns the key of a leaf's record in the state, or raises `refusal`."""
+    kind = twin_leaf_kind(position.key, refusal)
+    rest = position.key if kind.sections else position.key[len(kind.prefix) :]
+    return kind.prefix + position.twin_id.encode() + b"/" + rest
+
+
+def twin_leaf(leaf_key: bytes, raw: bytes) -> TwinLeaf:
+    """Returns the leaf that a record of the state is hashed as, or raises DATA_DAMAGED."""
+    form = twin_leaf_kind(leaf_key, Code.DATA_DAMAGED).form
+    salt, record = take_out_of_leaf(form, raw, form.keys.index("salt"))
+    return TwinLeaf(leaf_key, salt, record)
+
+
+def twin_leaves(
+    scan: Callable[[bytes], Iterable[tuple[bytes, bytes]]], twin_id: TwinId
+) -> dict[bytes, TwinLeaf]:
+    """Returns the leaves of all kinds in a twin's tree by key, or raises DATA_DAMAGED.
+
+    Args:
+        scan: Returns the records of the state whose keys begin with a prefix.
+        twin_id: The twin.
+    """
+    leaves: dict[bytes, TwinLeaf] = {}
+    for kind in TABLE.leaf_kinds:
+        for key, raw in scan(kind.prefix + twin_id.encode() + b"/"):
+            if position := leaf_position(key, Code.DATA_DAMAGED):
+                leaves[position.key] = twin_leaf(position.key, raw)
+    return leaves
