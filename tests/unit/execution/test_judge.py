@@ -356,7 +356,9 @@ def test_authors_are_looked_up_again_only_after_an_operation_that_could_revoke_o
     assert len(looked_up) == 1
     device = admit("utility/device", PLANT_KEY, Role.DEVICE)
     assert chain.submit(device, create("a"), create("b")).committed
-    assert len(looked_up) == 3
+    assert len(looked_up) == 2
+    assert chain.submit(revoke("utility/device"), create("c"), create("d")).committed
+    assert len(looked_up) == 4
 
 
 def test_a_damaged_state_stops_the_node_and_is_never_a_receipt(chain: Chain):
