@@ -29,9 +29,9 @@ from twinledger.consortium.plan import ground_of
 from twinledger.consortium.proposals import find_proposal
 from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.rules import ADMINS_MAX, MEMBERS_MAX
-from twinledger.execution.execute import execute
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Execution, Ordered, Parent
+from twinledger.execution.step import execute
 from twinledger.execution.transaction import parse
 from twinledger.execution.work import work_of
 from twinledger.ledger.block import encode_body

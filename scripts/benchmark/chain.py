@@ -20,9 +20,9 @@ from twinledger.consensus import (
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member, Node, NodeCertificate, load_consortium
 from twinledger.consortium.operations.nodes import endorse_witness
-from twinledger.execution.execute import block_transactions, execute, genesis_block
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Execution, Ordered, Parent
+from twinledger.execution.step import block_transactions, execute, genesis_block
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import MessageSigner, SigningKey

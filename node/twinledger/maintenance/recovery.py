@@ -45,7 +45,7 @@ from twinledger.consortium.recovery.statement import (
 from twinledger.consortium.storing import check_new_node, find_endorsement
 from twinledger.credentials.key_files import AskPassphrase
 from twinledger.credentials.node_keys import check_public_keys, newest_log_key
-from twinledger.execution.execute import block_transactions, execute, limits_of
+from twinledger.execution.step import block_transactions, execute, limits_of
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Ordered, Parent
 from twinledger.files.user_files import read_file, write_new_file

@@ -14,7 +14,7 @@ from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.credentials.key_files import AskOnce, AskPassphrase, passphrase_of_environment
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.credentials.profile import Profile
-from twinledger.execution.execute import genesis_block, limits_of
+from twinledger.execution.step import genesis_block, limits_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits

@@ -17,14 +17,14 @@ from twinledger.consortium.identities import (
 )
 from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Member, load_consortium
 from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.execution.execute import (
+from twinledger.execution.prepare import prepare
+from twinledger.execution.results import Execution, Ordered
+from twinledger.execution.step import (
     block_transactions,
     execute,
     genesis_block,
     limits_of,
 )
-from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Execution, Ordered
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey

@@ -18,9 +18,9 @@ from twinledger.consortium.members import (
     consortium_hash,
     load_consortium,
 )
-from twinledger.execution.execute import block_transactions, execute
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Consumed, Ordered, Parent, Update
+from twinledger.execution.step import block_transactions, execute
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader

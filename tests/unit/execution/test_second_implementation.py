@@ -42,8 +42,8 @@ from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.proposals import count as proposal_count
-from twinledger.execution.execute import genesis_block
 from twinledger.execution.results import Execution
+from twinledger.execution.step import genesis_block
 from twinledger.ledger.block import BlockBody, encode_body
 from twinledger.ledger.roles import Role
 from twinledger.v1.governance_pb2 import Propose, UpdateNode

@@ -24,8 +24,8 @@ from twinledger.consortium.recovery.statement import (
 )
 from twinledger.consortium.rules import Rules
 from twinledger.consortium.witnesses import Witness, certify, eligible_keys, witness_set
-from twinledger.execution.execute import genesis_block
 from twinledger.execution.results import Execution
+from twinledger.execution.step import genesis_block
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of

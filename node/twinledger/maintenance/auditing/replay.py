@@ -12,14 +12,14 @@ from typing import Final
 
 from twinledger.consensus import Entry
 from twinledger.consortium.files.genesis import Genesis
-from twinledger.execution.execute import (
+from twinledger.execution.prepare import Prepared, prepare
+from twinledger.execution.results import Execution, Ordered, Parent
+from twinledger.execution.step import (
     block_transactions,
     execute,
     genesis_block,
     limits_of,
 )
-from twinledger.execution.prepare import Prepared, prepare
-from twinledger.execution.results import Execution, Ordered, Parent
 from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.disk.database import Database

@@ -8,8 +8,8 @@ from concurrent.futures import Executor
 from dataclasses import dataclass
 
 from twinledger.consensus import Entry
-from twinledger.execution.execute import block_transactions, execute, limits_of
 from twinledger.execution.results import Execution, Ordered, Parent
+from twinledger.execution.step import block_transactions, execute, limits_of
 from twinledger.execution.work import work_of
 from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.pace import Pace

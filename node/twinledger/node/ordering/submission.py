@@ -17,9 +17,9 @@ from typing import Final, cast
 from twinledger.consensus import NodeId
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.execution.checks import check_signers, check_time
-from twinledger.execution.execute import executed_transactions
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Execution
+from twinledger.execution.step import executed_transactions
 from twinledger.execution.transaction import Transaction
 from twinledger.execution.work import work_of
 from twinledger.ledger.errors import Code, LedgerError, invariant

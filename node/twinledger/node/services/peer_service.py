@@ -36,7 +36,7 @@ from twinledger.consensus import (
     ReadResponse,
 )
 from twinledger.credentials.certificates import fingerprint
-from twinledger.execution.execute import block_transactions
+from twinledger.execution.step import block_transactions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.node.calls.closing import Closable

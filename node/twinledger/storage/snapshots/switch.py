@@ -14,7 +14,7 @@ from typing import Final
 
 from twinledger.consensus import Index, Term
 from twinledger.consortium.files.genesis import Genesis
-from twinledger.execution.execute import genesis_block
+from twinledger.execution.step import genesis_block
 from twinledger.files.durable import sync_directory
 from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.disk.durable_file import write_durably

@@ -12,8 +12,8 @@ from tests.unit.node.callbacks import ignore
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, Index, Term, make_entry
 from twinledger.consortium.protocol import KNOWN_VERSIONS
-from twinledger.execution.execute import limits_of
 from twinledger.execution.results import Parent
+from twinledger.execution.step import limits_of
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.receipt import Event
 from twinledger.node.ordering.applier import Applier

@@ -14,7 +14,7 @@ from tests.unit.client.looped import looped
 from tests.unit.node.led import BEFORE, ME, Led
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, Heartbeat, Index, NodeId, Term
-from twinledger.execution.execute import limits_of
+from twinledger.execution.step import limits_of
 from twinledger.execution.transaction import parse
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
