@@ -30,8 +30,8 @@ from twinledger.consortium.proposals import find_proposal
 from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.rules import ADMINS_MAX, MEMBERS_MAX
 from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Execution, Ordered, Parent
-from twinledger.execution.step import execute
+from twinledger.execution.results import Block, Execution, Parent
+from twinledger.execution.step import step
 from twinledger.execution.transaction import parse
 from twinledger.execution.work import work_of
 from twinledger.ledger.block import encode_body
@@ -318,12 +318,12 @@ def _seconds(chain: Chain, transactions: Sequence[bytes]) -> float:
     """The time of this thread to execute a block, the better of two; signatures were checked."""
     limits, chain_id, store = DEFAULT_LIMITS, chain.genesis.chain_id, chain.stores.chain
     prepared = [prepare(raw, limits, chain_id) for raw in transactions]
-    ordered = Ordered(1, EntryKind.BLOCK, _body(chain, transactions))
+    block = Block.decode(1, EntryKind.BLOCK, _body(chain, transactions))
     parent, taken = Parent.of(store.header(chain.height)), list[float]()
     for _ in range(2):
         gc.collect()
         started = time.thread_time()
-        execute(parent, store, ordered, prepared, chain_id)
+        step(parent, store, block, chain_id, prepared=prepared)
         taken.append(time.thread_time() - started)
     return min(taken)
 

@@ -20,9 +20,8 @@ from twinledger.consensus import (
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Admin, Member, Node, NodeCertificate, load_consortium
 from twinledger.consortium.operations.nodes import endorse_witness
-from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Execution, Ordered, Parent
-from twinledger.execution.step import block_transactions, execute, genesis_block
+from twinledger.execution.results import Block, Execution, Parent
+from twinledger.execution.step import genesis_block, step
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import MessageSigner, SigningKey
@@ -159,18 +158,8 @@ class Chain:
 
     def execute(self, entry: Entry) -> Execution:
         """Execute an entry of the log."""
-        genesis = self.genesis
-        payload = entry.payload if entry.kind is EntryKind.BLOCK else b""
-        done = execute(
-            Parent.of(self.stores.chain.header(self.height)),
-            self.stores.chain,
-            Ordered(entry.term, entry.kind, entry.payload),
-            [
-                prepare(raw, genesis.limits, genesis.chain_id)
-                for raw in block_transactions(payload, genesis.limits)
-            ],
-            genesis.chain_id,
-        )
+        parent = Parent.of(self.stores.chain.header(self.height))
+        done = step(parent, self.stores.chain, Block.of(entry), self.genesis.chain_id)
         self.stores.chain.apply(done)
         return done
 

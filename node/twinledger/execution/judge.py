@@ -24,6 +24,7 @@ class BlockJudge:
 
     Attributes:
         draft: The changes of the transactions judged so far.
+        receipts: Their canonical receipts.
         consumed: Those that used up their ids.
         updates: The updates of twins, in the order they happened.
         refusals: Why the others had no effect.
@@ -34,6 +35,7 @@ class BlockJudge:
         self, state: OwnState, height: int, time_us: int, chain_id: bytes, limits: Limits
     ) -> None:
         self.draft = Overlay(state)
+        self.receipts: list[bytes] = []
         self.consumed: list[Consumed] = []
         self.updates: list[Update] = []
         self.refusals: list[Refusal] = []
@@ -45,8 +47,11 @@ class BlockJudge:
         self._limits = limits
         self._used: set[TransactionId] = set()
 
-    def judge(self, index: int, prepared: Prepared) -> Receipt:
-        """Executes the block's next transaction, or says why not."""
+    def judge(self, prepared: Prepared) -> None:
+        """Executes or refuses the block's next transaction, and adds its receipt."""
+        self.receipts.append(self._judge(len(self.receipts), prepared).encode())
+
+    def _judge(self, index: int, prepared: Prepared) -> Receipt:
         transaction = prepared.transaction
         if transaction is None:
             return self._not_consumed(index, b"", prepared.error or LedgerError(Code.MALFORMED))

@@ -6,9 +6,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from twinledger.consensus import EntryKind
+from twinledger.consensus import Entry, EntryKind
+from twinledger.execution.work import count_within_size
+from twinledger.ledger.block import EMPTY, BlockBody
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.state import CountedState
@@ -28,17 +31,39 @@ class StateReader(CountedState, PageReader, Protocol):
         ...
 
 
-class Ordered(NamedTuple):
-    """What a committed log entry says: its term, its kind and its payload."""
+@dataclass(frozen=True, slots=True)
+class Block:
+    """A log entry, decoded for execution.
+
+    Attributes:
+        term: The entry's term.
+        body: Its time and transactions; empty for a configuration entry.
+        configuration: The payload of a configuration entry, which records who votes; else None.
+    """
 
     term: int
-    kind: EntryKind
-    payload: bytes
+    body: BlockBody
+    configuration: bytes | None = None
 
-    @property
-    def body(self) -> bytes:
-        """The serialized BlockBody; nothing for a configuration."""
-        return self.payload if self.kind is EntryKind.BLOCK else b""
+    @classmethod
+    def decode(cls, term: int, kind: EntryKind, payload: bytes) -> Block:
+        """Decodes an entry. A payload that is no valid BlockBody gives an empty block."""
+        if kind is EntryKind.BLOCK:
+            return cls(term, BlockBody.decode_or_empty(payload))
+        return cls(term, EMPTY, payload)
+
+    @classmethod
+    def of(cls, entry: Entry) -> Block:
+        """Decodes an entry of the log, as `decode` does."""
+        return cls.decode(entry.term, entry.kind, entry.payload)
+
+    def within(self, limits: Limits) -> tuple[bytes, ...]:
+        """Returns the leading transactions that fit the limits on number and bytes.
+
+        The rest is never parsed: a leader that ignores the limits must not cost anybody time.
+        """
+        transactions = self.body.transactions
+        return transactions[: count_within_size(transactions, limits)]
 
 
 class Consumed(NamedTuple):

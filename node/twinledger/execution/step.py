@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
-from twinledger.consensus import BadConfiguration, Configuration, EntryKind
+from twinledger.consensus import BadConfiguration, Configuration
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.governed import CONFIGURATION_KEY, with_votes
 from twinledger.consortium.members import (
@@ -21,12 +21,11 @@ from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
 from twinledger.execution.overlay import Overlay
 from twinledger.execution.prepare import Prepared, prepare
-from twinledger.execution.results import Execution, Ordered, Parent, StateReader
+from twinledger.execution.results import Block, Execution, Parent, StateReader
 from twinledger.execution.trees import update_trees
-from twinledger.execution.work import count_within_size, count_within_work
-from twinledger.ledger.block import BlockBody
+from twinledger.execution.work import count_within_work
 from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError, invariant
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import NOT_CONSUMED
@@ -44,92 +43,55 @@ def limits_of(state: StateView) -> Limits:
     return load_consortium(state).limits
 
 
-def block_transactions(payload: bytes, limits: Limits) -> tuple[bytes, ...]:
-    """The transactions of a payload that limits have room for, to prepare them beforehand.
-
-    The rest is never read: a leader that ignores the limits must not cost anybody time.
-    """
-    transactions = BlockBody.decode_or_empty(payload).transactions
-    return transactions[: count_within_size(transactions, limits)]
-
-
-def executed_transactions(payload: bytes, receipts: int) -> tuple[bytes, ...]:
-    """The transactions of a block that was executed with so many receipts."""
-    return BlockBody.decode(payload).transactions if receipts else ()
-
-
-def execute(
+def step(
     parent: Parent,
     state: StateReader,
-    ordered: Ordered,
-    prepared: Sequence[Prepared],
+    block: Block,
     chain_id: bytes,
+    *,
+    prepared: Iterable[Prepared] = (),
     knows: Collection[int] = KNOWN_VERSIONS,
 ) -> Execution:
-    """Executes a committed block.
-
-    A payload that is no valid BlockBody is executed as an empty block at its parent's time: it is
-    in the log, so it must have one meaning. A configuration entry is a block without transactions
-    that records in the consortium's leaf who votes now.
+    """Executes a committed block. The node, recovery, audit and benchmarks all call this.
 
     The first transaction for which the limits in force leave no room is not executed, and none
     after it: their ids stay free, and the leader may order them again.
 
     Args:
-        parent: What the block builds on.
+        parent: The block that this one follows.
         state: The agreed state exactly after the parent.
-        ordered: The log entry.
-        prepared: One for each of ``block_transactions(ordered.body, limits_of(state))``, in their
-            order. What was prepared by other limits is prepared again.
+        block: The decoded log entry.
         chain_id: This chain's id.
-        knows: The protocol versions that this program has.
+        prepared: Transactions that were prepared ahead, for this chain. They only save time: any
+            that is missing, or was prepared under other limits, is prepared here.
+        knows: The protocol versions that this program implements.
 
     Raises:
-        LedgerError: INTERNAL when ``prepared`` does not match the payload, DATA_DAMAGED when the
-            state is not what execution wrote, PROTOCOL_UNKNOWN when the members agreed on rules
-            that this program does not have; whatever the state's reader raises. Nothing in the
-            payload can make it raise.
+        LedgerError: DATA_DAMAGED if the state is not what execution wrote, PROTOCOL_UNKNOWN if the
+            members agreed on a protocol version that this program does not implement; also
+            anything that the state's reader raises. Nothing in the block can make it raise.
     """
     limits = limits_of(state)
-    body = BlockBody.decode_or_empty(ordered.body)
-    invariant(
-        [item.raw for item in prepared]
-        == list(body.transactions[: count_within_size(body.transactions, limits)]),
-        "the prepared transactions are not those of the block",
-    )
-    height, time_us = parent.height + 1, max(parent.time_us, body.time_us)
+    height, time_us = parent.height + 1, max(parent.time_us, block.body.time_us)
     refuse_unknown_protocol(state, height, knows)
     own = OwnState(state)
     judge = BlockJudge(own, height, time_us, chain_id, limits)
-    current = [_by_these_limits(item, limits, chain_id) for item in prepared]
-    judged = count_within_work([item.transaction for item in current], limits)
-    receipts = tuple(
-        [judge.judge(index, item).encode() for index, item in enumerate(current[:judged])]
-        + [_NO_ROOM] * (len(body.transactions) - judged)
-    )
-    if ordered.kind is EntryKind.CONFIGURATION:
-        _record_votes(own, judge, ordered.payload, parent, chain_id)
+    for transaction in _fitting(block, prepared, limits, chain_id):
+        judge.judge(transaction)
+    if block.configuration is not None:
+        _record_votes(own, judge, block.configuration, parent, chain_id)
     _count_one_change(judge.draft, state)
     tree = update_trees(state, Branch(parent.state_root, parent.height), height, judge.draft)
-    consortium = judge.draft.changes.get(CONSORTIUM_KEY)
-    header = BlockHeader(
-        height=height,
-        term=ordered.term,
-        time_us=time_us,
-        parent_hash=parent.header_hash,
-        transactions_root=tree_hash(body.transactions),
-        receipts_root=tree_hash(receipts),
-        state_root=tree.root,
-        consortium_hash=consortium_hash(consortium) if consortium else parent.consortium_hash,
-    )
-    return _executed(header, body.transactions, receipts, judge, judged, tree)
+    return _seal(parent, block, time_us, judge, tree)
 
 
-def _by_these_limits(prepared: Prepared, limits: Limits, chain_id: bytes) -> Prepared:
-    """What was prepared, by the limits in force: nodes prepare ahead, perhaps by older ones."""
-    if prepared.limits == limits:
-        return prepared
-    return prepare(prepared.raw, limits, chain_id)
+def _fitting(
+    block: Block, prepared: Iterable[Prepared], limits: Limits, chain_id: bytes
+) -> list[Prepared]:
+    """Returns the transactions that the limits have room for, prepared under these limits."""
+    ready = {each.raw: each for each in prepared if each.limits == limits}
+    candidates = [ready.get(raw) or prepare(raw, limits, chain_id) for raw in block.within(limits)]
+    return candidates[: count_within_work([each.transaction for each in candidates], limits)]
 
 
 def _count_one_change(draft: Overlay, state: StateReader) -> None:
@@ -176,14 +138,24 @@ def _open_epoch(
     judge.draft.take(above)
 
 
-def _executed(
-    header: BlockHeader,
-    transactions: tuple[bytes, ...],
-    receipts: tuple[bytes, ...],
-    judge: BlockJudge,
-    judged: int,
-    tree: TreeUpdate,
+def _seal(
+    parent: Parent, block: Block, time_us: int, judge: BlockJudge, tree: TreeUpdate
 ) -> Execution:
+    """Derives the header, and returns it with everything that the block changed."""
+    transactions = block.body.transactions
+    left_over = transactions[len(judge.receipts) :]
+    receipts = tuple(judge.receipts + [_NO_ROOM] * len(left_over))
+    consortium = judge.draft.changes.get(CONSORTIUM_KEY)
+    header = BlockHeader(
+        height=parent.height + 1,
+        term=block.term,
+        time_us=time_us,
+        parent_hash=parent.header_hash,
+        transactions_root=tree_hash(transactions),
+        receipts_root=tree_hash(receipts),
+        state_root=tree.root,
+        consortium_hash=consortium_hash(consortium) if consortium else parent.consortium_hash,
+    )
     header_bytes = header.encode()
     return Execution(
         header=header,
@@ -196,7 +168,7 @@ def _executed(
         consumed=tuple(judge.consumed),
         updates=tuple(judge.updates),
         tallies=dict(sorted(judge.draft.tallies.items())),
-        left_over=transactions[judged:],
+        left_over=left_over,
         refusals=tuple(judge.refusals),
         faults=tuple(judge.faults),
     )

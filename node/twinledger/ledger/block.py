@@ -64,6 +64,11 @@ EMPTY = BlockBody(0, ())
 """Of an empty payload: no transactions, and no time later than the parent's."""
 
 
+def executed_transactions(payload: bytes, receipts: int) -> tuple[bytes, ...]:
+    """Returns the transactions of a stored block; without receipts its payload may be invalid."""
+    return BlockBody.decode(payload).transactions if receipts else ()
+
+
 def encode_body(time_us: int, transactions: Sequence[bytes]) -> bytes:
     """Serializes a block body."""
     return block_pb2.BlockBody(time_us=time_us, transactions=transactions).SerializeToString()

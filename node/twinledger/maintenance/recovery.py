@@ -45,9 +45,8 @@ from twinledger.consortium.recovery.statement import (
 from twinledger.consortium.storing import check_new_node, find_endorsement
 from twinledger.credentials.key_files import AskPassphrase
 from twinledger.credentials.node_keys import check_public_keys, newest_log_key
-from twinledger.execution.step import block_transactions, execute, limits_of
-from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Ordered, Parent
+from twinledger.execution.results import Block, Parent
+from twinledger.execution.step import step
 from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
@@ -192,13 +191,7 @@ def _execute_committed(folder: DataFolder, stores: Stores) -> None:
         return
     parent = Parent.of(chain.header(applied))
     for entry in _entries(stores, applied, _committed(stores)):
-        ordered = Ordered(entry.term, entry.kind, entry.payload)
-        limits = limits_of(chain)
-        prepared = [
-            prepare(raw, limits, folder.chain_id)
-            for raw in block_transactions(ordered.body, limits)
-        ]
-        execution = execute(parent, chain, ordered, prepared, folder.chain_id)
+        execution = step(parent, chain, Block.of(entry), folder.chain_id)
         chain.apply(execution)
         parent = execution.as_parent()
 

@@ -252,6 +252,7 @@ class Parts:
         stores = self._resources.stores
         return Applier(
             chain=stores.chain,
+            blocks=self.replica.blocks,
             preparation=self.preparation,
             thread=self.threads.execution,
             chain_id=self._resources.folder.chain_id,

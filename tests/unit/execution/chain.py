@@ -17,14 +17,8 @@ from twinledger.consortium.identities import (
 )
 from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Member, load_consortium
 from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Execution, Ordered
-from twinledger.execution.step import (
-    block_transactions,
-    execute,
-    genesis_block,
-    limits_of,
-)
+from twinledger.execution.results import Block, Execution
+from twinledger.execution.step import genesis_block, step
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
@@ -209,11 +203,8 @@ class Chain:
         self, payload: bytes, term: int = 1, kind: EntryKind = EntryKind.BLOCK
     ) -> Execution:
         """Executes a payload on the newest block, without keeping anything."""
-        limits, chain_id = limits_of(self.state), self.genesis.chain_id
-        ordered = Ordered(term, kind, payload)
-        transactions = block_transactions(ordered.body, limits)
-        prepared = [prepare(raw, limits, chain_id) for raw in transactions]
-        return execute(self.newest.as_parent(), self.state, ordered, prepared, chain_id)
+        block = Block.decode(term, kind, payload)
+        return step(self.newest.as_parent(), self.state, block, self.genesis.chain_id)
 
     def configure(self, configuration: Configuration) -> None:
         """Executes a block that records who orders, and keeps it."""

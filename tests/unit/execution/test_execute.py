@@ -18,9 +18,9 @@ from twinledger.consortium.members import (
     consortium_hash,
     load_consortium,
 )
-from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Consumed, Ordered, Parent, Update
-from twinledger.execution.step import block_transactions, execute
+from twinledger.execution.prepare import Prepared, prepare
+from twinledger.execution.results import Block, Consumed, Execution, Parent, Update
+from twinledger.execution.step import step
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader
@@ -107,23 +107,31 @@ BAD_PAYLOADS = {
 def test_a_payload_that_is_no_block_body_is_executed_as_an_empty_block(
     chain: Chain, payload: bytes
 ):
-    assert block_transactions(payload, chain.genesis.limits) == ()
+    assert Block.decode(1, EntryKind.BLOCK, payload).within(chain.genesis.limits) == ()
     assert chain.execute(payload) == chain.execute(b"")
 
 
-def test_prepared_transactions_must_be_those_of_the_block(chain: Chain):
+def with_prepared(chain: Chain, raw: bytes, prepared: list[Prepared]) -> Execution:
+    block = Block.decode(1, EntryKind.BLOCK, chain.payload(raw))
+    parent, chain_id = chain.newest.as_parent(), chain.genesis.chain_id
+    return step(parent, chain.state, block, chain_id, prepared=prepared)
+
+
+def test_only_the_transactions_of_the_block_are_executed_whatever_was_prepared(chain: Chain):
     raw, other = chain.sign(create("a")), chain.sign(create("b"))
     limits, chain_id = chain.genesis.limits, chain.genesis.chain_id
     for wrong in ([], [other], [raw, raw]):
         prepared = [prepare(item, limits, chain_id) for item in wrong]
-        with refused(Code.INTERNAL):
-            execute(
-                chain.newest.as_parent(),
-                chain.state,
-                Ordered(1, EntryKind.BLOCK, chain.payload(raw)),
-                prepared,
-                chain_id,
-            )
+        assert with_prepared(chain, raw, prepared) == chain.execute(chain.payload(raw))
+
+
+def test_a_prepared_transaction_is_not_prepared_again(
+    chain: Chain, monkeypatch: pytest.MonkeyPatch
+):
+    raw = chain.sign(create("a"))
+    prepared = prepare(raw, chain.genesis.limits, chain.genesis.chain_id)
+    monkeypatch.delattr("twinledger.execution.step.prepare")
+    assert Receipt.decode(with_prepared(chain, raw, [prepared]).receipts[0]).committed
 
 
 def test_what_was_prepared_by_other_limits_is_prepared_again(chain: Chain):
@@ -131,11 +139,7 @@ def test_what_was_prepared_by_other_limits_is_prepared_again(chain: Chain):
     narrow = replace(chain.genesis.limits, max_operations=1)
     prepared = prepare(raw, narrow, chain.genesis.chain_id)
     assert prepared.error is not None
-    ordered = Ordered(1, EntryKind.BLOCK, chain.payload(raw))
-    execution = execute(
-        chain.newest.as_parent(), chain.state, ordered, [prepared], chain.genesis.chain_id
-    )
-    assert Receipt.decode(execution.receipts[0]).committed
+    assert Receipt.decode(with_prepared(chain, raw, [prepared]).receipts[0]).committed
 
 
 def test_a_configuration_records_who_votes_and_counts_the_sets(chain: Chain):

@@ -13,13 +13,8 @@ from typing import Final
 from twinledger.consensus import Entry
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.execution.prepare import Prepared, prepare
-from twinledger.execution.results import Execution, Ordered, Parent
-from twinledger.execution.step import (
-    block_transactions,
-    execute,
-    genesis_block,
-    limits_of,
-)
+from twinledger.execution.results import Block, Execution, Parent
+from twinledger.execution.step import genesis_block, limits_of, step
 from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.disk.database import Database
@@ -46,7 +41,7 @@ class Replay:
     start: int = 0
     """The height that execution began from."""
     transactions: int = 0
-    _ahead: list[tuple[Ordered, list[Future[Prepared]]]] = field(default_factory=list)
+    _ahead: list[tuple[Block, list[Future[Prepared]]]] = field(default_factory=list)
 
     @classmethod
     def create(
@@ -113,25 +108,19 @@ class Replay:
         self.chain.close()
         self.written.close()
 
-    def _prepared(self, entry: Entry) -> tuple[Ordered, list[Future[Prepared]]]:
+    def _prepared(self, entry: Entry) -> tuple[Block, list[Future[Prepared]]]:
         """Begin preparing by the limits of now; execution does it again if they change."""
-        ordered = Ordered(entry.term, entry.kind, entry.payload)
+        block = Block.of(entry)
         limits, chain_id = limits_of(self.chain), self.genesis.chain_id
-        transactions = block_transactions(ordered.body, limits)
-        return ordered, [self.checks.submit(prepare, raw, limits, chain_id) for raw in transactions]
+        transactions = block.within(limits)
+        return block, [self.checks.submit(prepare, raw, limits, chain_id) for raw in transactions]
 
     def _execute_next(self) -> int:
-        ordered, futures = self._ahead.pop(0)
-        limits, chain_id = limits_of(self.chain), self.genesis.chain_id
-        ready = {future.result().raw: future.result() for future in futures}
-        prepared = [
-            ready.get(raw) or prepare(raw, limits, chain_id)
-            for raw in block_transactions(ordered.body, limits)
-        ]
+        block, futures = self._ahead.pop(0)
+        prepared = [future.result() for future in futures]
         parent = Parent.of(self.chain.header(self.height))
-        execution = execute(parent, self.chain, ordered, prepared, chain_id)
-        self._take(execution)
-        self.transactions += len(prepared)
+        self.transactions += len(block.within(limits_of(self.chain)))
+        self._take(step(parent, self.chain, block, self.genesis.chain_id, prepared=prepared))
         return self.height
 
     def _take(self, execution: Execution) -> None:

@@ -8,10 +8,11 @@ from concurrent.futures import Executor
 from dataclasses import dataclass
 
 from twinledger.consensus import Entry
-from twinledger.execution.results import Execution, Ordered, Parent
-from twinledger.execution.step import block_transactions, execute, limits_of
+from twinledger.execution.results import Execution, Parent
+from twinledger.execution.step import limits_of, step
 from twinledger.execution.work import work_of
 from twinledger.node.open_files import when_files_open
+from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.storage.chain.store import ChainStore
@@ -24,6 +25,7 @@ class Applier:
     """Executes committed entries in order."""
 
     chain: ChainStore
+    blocks: DecodedBlocks
     preparation: Preparation
     thread: Executor
     """One thread: blocks are executed in order."""
@@ -52,11 +54,12 @@ class Applier:
                 await executed(execution)
 
     def _apply(self, entry: Entry) -> Execution:
-        ordered = Ordered(entry.term, entry.kind, entry.payload)
-        transactions = block_transactions(ordered.body, limits_of(self.chain))
-        prepared = self.preparation.collect(transactions)
+        block = self.blocks.pop(entry)
+        prepared = self.preparation.collect(block.within(limits_of(self.chain)))
         began_s = time.thread_time()
-        execution = execute(self.parent, self.chain, ordered, prepared, self.chain_id, self.knows)
+        execution = step(
+            self.parent, self.chain, block, self.chain_id, prepared=prepared, knows=self.knows
+        )
         _log_faults(execution)
         self.before_store(execution)
         self.chain.apply(execution)

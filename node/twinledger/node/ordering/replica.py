@@ -17,7 +17,6 @@ from twinledger.consensus import (
     Append,
     ConsensusError,
     Entry,
-    EntryKind,
     Index,
     Message,
     NodeId,
@@ -26,11 +25,11 @@ from twinledger.consensus import (
     Role,
     SnapshotToInstall,
 )
-from twinledger.ledger.block import BlockBody
 from twinledger.ledger.limits import Limits
 from twinledger.node.clock import Clock
 from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.arrivals import Arrivals
+from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.ordering.defiance import Defiance
 from twinledger.node.peers.transport import Transport
 from twinledger.storage.folder.peer_memory import PeerMemory
@@ -81,6 +80,7 @@ class Replica:
     max_hand_over_ticks: int = 150
     committed: asyncio.Queue[Sequence[Entry]] = field(default_factory=asyncio.Queue)
     """Pages for the applier; the core hands out the next after `applied`."""
+    blocks: DecodedBlocks = field(default_factory=DecodedBlocks)
     arrivals: Arrivals = field(default_factory=Arrivals)
     first_index_led: int = 0
     """The index of the no-op of the term this node leads; older entries end below it."""
@@ -325,13 +325,14 @@ class Replica:
         """
         undecided = self.undecided(message)
         latest_us = self.clock.now_us() + self.limits().max_clock_lead_us
-        early = [n for n, entry in enumerate(undecided) if _block_time_us(entry) > latest_us]
+        times_us = [self.blocks.get(entry).body.time_us for entry in undecided]
+        early = [number for number, time_us in enumerate(times_us) if time_us > latest_us]
         if early:
             agreed_size = self.callbacks.agreed_size()
             early = [number for number in early if undecided[number].index >= agreed_size]
         if early:
             first = early[0]
-            ahead_us = _block_time_us(undecided[first]) - self.clock.now_us()
+            ahead_us = times_us[first] - self.clock.now_us()
             self.withheld = Withheld((message.term, message.sender), ahead_us)
             return replace(message, entries=message.entries[: first - len(undecided)])
         if undecided:
@@ -347,9 +348,3 @@ class Replica:
             self.first_index_led = core.last_index
         self._leadership = leadership
         self.callbacks.leadership_changed()
-
-
-def _block_time_us(entry: Entry) -> int:
-    if entry.kind is not EntryKind.BLOCK or not entry.payload:
-        return 0
-    return BlockBody.decode_or_empty(entry.payload).time_us

@@ -19,9 +19,9 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.execution.checks import check_signers, check_time
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Execution
-from twinledger.execution.step import executed_transactions
 from twinledger.execution.transaction import Transaction
 from twinledger.execution.work import work_of
+from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName

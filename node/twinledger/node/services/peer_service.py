@@ -27,7 +27,6 @@ from twinledger.consensus import (
     Append,
     AppendAccepted,
     Entry,
-    EntryKind,
     Heartbeat,
     HeartbeatResponse,
     Message,
@@ -36,7 +35,6 @@ from twinledger.consensus import (
     ReadResponse,
 )
 from twinledger.credentials.certificates import fingerprint
-from twinledger.execution.step import block_transactions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.node.calls.closing import Closable
@@ -445,8 +443,7 @@ class PeerService:
     def _prepare(self, undecided: Sequence[Entry], limits: Limits) -> None:
         """Begin checking the signatures of what will be executed soon."""
         for entry in undecided:
-            if entry.kind is EntryKind.BLOCK:
-                self.submission.preparation.start(block_transactions(entry.payload, limits))
+            self.submission.preparation.start(self.replica.blocks.get(entry).within(limits))
 
 
 def _cost_s(request: pb.ExchangeRequest) -> float:

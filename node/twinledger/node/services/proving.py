@@ -5,7 +5,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from twinledger.consortium.witnesses import Certificate
-from twinledger.execution.step import executed_transactions
+from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller

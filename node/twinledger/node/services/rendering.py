@@ -5,7 +5,7 @@ from typing import Final, cast
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Member
-from twinledger.execution.step import executed_transactions
+from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import TransactionId

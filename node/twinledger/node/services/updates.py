@@ -13,7 +13,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple, Self
 
-from twinledger.execution.step import executed_transactions
+from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt

@@ -17,6 +17,7 @@ from twinledger.execution.step import limits_of
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.receipt import Event
 from twinledger.node.ordering.applier import Applier
+from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.ordering.pace import Pace
 from twinledger.node.ordering.preparation import Preparation
 
@@ -35,6 +36,7 @@ def test_content_that_was_not_foreseen_is_logged_once_for_a_block_and_stops_noth
         preparation = Preparation(thread, lambda: limits_of(store), chain_id)
         applier = Applier(
             chain=store,
+            blocks=DecodedBlocks(),
             preparation=preparation,
             thread=thread,
             chain_id=chain_id,
