@@ -19,8 +19,7 @@ from tests.unit.execution.chain import (
     replace_effect,
     signer,
 )
-from tests.unit.ledger.test_operations import BAD as BAD_OPERATIONS
-from tests.unit.ledger.test_transaction import BAD as BAD_TRANSACTIONS
+from tests.unit.execution.test_transaction import BAD as BAD_TRANSACTIONS
 from tests.unit.ledger.wire import (
     admit,
     create,
@@ -37,6 +36,7 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
+from tests.unit.twins.operations.test_parsing import BAD as BAD_OPERATIONS
 from twinledger.client.operations import (
     admit_identity,
     bring_node,

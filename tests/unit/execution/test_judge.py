@@ -22,8 +22,8 @@ from tests.unit.execution.chain import (
     replace_effect,
     signer,
 )
+from tests.unit.execution.test_transaction import BAD
 from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.test_transaction import BAD
 from tests.unit.ledger.wire import (
     admit,
     create,

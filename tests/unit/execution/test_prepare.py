@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.execution.chain import START_US, UTILITY, Chain
-from tests.unit.ledger.test_transaction import BAD
+from tests.unit.execution.test_transaction import BAD
 from tests.unit.ledger.wire import create
 from twinledger.execution import prepare as module
 from twinledger.execution.prepare import prepare

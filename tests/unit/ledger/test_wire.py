@@ -9,10 +9,10 @@ from collections.abc import Iterator
 import pytest
 from google.protobuf.descriptor import Descriptor
 
+from tests.unit.execution.test_transaction import ADMIN, CHAIN, GATEWAY, SALT
 from tests.unit.ledger.mutations import STRANGE, fields_of, mutated, tag, varint
 from tests.unit.ledger.one_form import has_one_form, well_formed
 from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.test_transaction import ADMIN, CHAIN, GATEWAY, SALT
 from tests.unit.ledger.wire import (
     admit,
     create,
