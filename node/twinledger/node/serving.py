@@ -32,8 +32,8 @@ from twinledger.node.services.consortium_service import ConsortiumService
 from twinledger.node.services.health_service import HealthService
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.operator_service import OperatorService
+from twinledger.node.services.peer_proofs import PeerProofs
 from twinledger.node.services.peer_service import PeerService
-from twinledger.node.services.proof_answers import ProofAnswers
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.twin_service import TwinService
 from twinledger.node.services.updates import Updates
@@ -318,7 +318,7 @@ def _peer_service(resources: Resources, parts: Parts) -> PeerService:
         replica=parts.replica,
         submission=parts.submission,
         heads=parts.heads,
-        proofs=ProofAnswers(resources.stores.chain, resources.stores.heads),
+        proofs=PeerProofs(resources.stores.chain, resources.stores.heads),
         called=parts.monitors.leader.received,
         thread=parts.threads.peers,
         readers=parts.readers,

@@ -34,9 +34,9 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.node.calls.authentication import Caller, Door
 from twinledger.node.calls.intake import Intake, Room, Sender
-from twinledger.node.calls.message_parts import Shape, check_parts
 from twinledger.node.calls.methods import Audience, Method, method_of
 from twinledger.node.calls.readers import Readers, serialized
+from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers import bounds as peer_bounds
 from twinledger.storage.disk.failure import OutOfFiles
 

@@ -25,7 +25,7 @@ from twinledger.ledger.heads.cosignature import MAX_TIMESTAMP_S
 from twinledger.ledger.keys import SIGNATURE_SIZE
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.trees.history_proof import MAX_HASHES
-from twinledger.node.calls.message_parts import Shape, check_parts
+from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers.consensus_wire import ENTRY_BYTES_MAX
 from twinledger.node.peers.vote_signatures import SIGNATURE_BYTES_MAX
 from twinledger.v1 import peer_service_pb2

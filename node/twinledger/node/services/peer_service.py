@@ -48,7 +48,7 @@ from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.resources import Resources
-from twinledger.node.services.proof_answers import ProofAnswers
+from twinledger.node.services.peer_proofs import PeerProofs
 from twinledger.node.services.rendering import error_message
 from twinledger.v1 import peer_service_pb2 as pb
 
@@ -117,7 +117,7 @@ class PeerService:
     replica: Replica
     submission: Submission
     heads: Heads
-    proofs: ProofAnswers
+    proofs: PeerProofs
     called: Callable[[NodeId, pb.LeadershipCall], None]
     """Told of a node's call for another leader."""
     thread: Executor

@@ -17,7 +17,7 @@ from twinledger.consensus.settings import Settings
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import RANGES
 from twinledger.node.calls.handlers import RequestType
-from twinledger.node.calls.message_parts import PARTS_MAX, UNCOUNTED_BYTES
+from twinledger.node.message_parts import PARTS_MAX, UNCOUNTED_BYTES
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.transport import MAX_QUEUED_MESSAGES, Peer

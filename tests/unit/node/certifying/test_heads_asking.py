@@ -14,7 +14,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.certifying.asking import HeadAsking
 from twinledger.node.peers.bounds import CERTIFICATES_MAX
 from twinledger.node.peers.transport import Transport
-from twinledger.node.services.proof_answers import ProofAnswers
+from twinledger.node.services.peer_proofs import PeerProofs
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.heads.book import HeadBook
 from twinledger.v1.peer_service_pb2 import (
@@ -135,7 +135,7 @@ def test_an_answer_holds_some_certificates_and_nothing_else_is_read_for_it(tmp_p
     for size, raw in CERTIFICATES.items():
         book.note_change(size, raw)
     unread = cast("ChainStore", None)
-    answer = ProofAnswers(unread, book).certificates(after_size=10)
+    answer = PeerProofs(unread, book).certificates(after_size=10)
     assert list(answer.changes) == honest(10)
     assert not answer.newest
     book.close()

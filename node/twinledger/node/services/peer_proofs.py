@@ -20,7 +20,7 @@ from twinledger.v1 import peer_service_pb2 as pb
 
 
 @dataclass(frozen=True, slots=True)
-class ProofAnswers:
+class PeerProofs:
     """Every answer is of one height, and bounded."""
 
     chain: ChainStore
