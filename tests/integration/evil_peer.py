@@ -37,7 +37,7 @@ from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.transaction import Signer, sign
-from twinledger.node.certifying import wire as heads_wire
+from twinledger.node.certifying.heads import encode_head
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.peers.vote_signatures import sign_with
 from twinledger.storage.snapshots.format import CHUNK_BYTES, Manifest, chunk_hash
@@ -278,7 +278,7 @@ class EvilPeer:
         heads = [Checkpoint(origin, max(1, commit - back), os.urandom(32)) for back in range(8)]
         now_s = int(time.time())
         signed = [SignedHead(head, cosign(self._keys.witness, name, head, now_s)) for head in heads]
-        batch = pb.CosignatureBatch(cosignatures=[heads_wire.encode(head) for head in signed])
+        batch = pb.CosignatureBatch(cosignatures=[encode_head(head) for head in signed])
         for other in self._others:
             await self._send(other, pb.ExchangeRequest(cosignatures=batch))
         await asyncio.sleep(HEARTBEAT_S)

@@ -7,8 +7,7 @@ from pathlib import Path
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.heads.evidence import SignedHead
-from twinledger.node.certifying import wire as heads_wire
-from twinledger.node.certifying.heads import Heads, Made
+from twinledger.node.certifying.heads import Heads, Made, encode_head
 from twinledger.node.main import run
 
 honest = Heads._take_made
@@ -22,7 +21,7 @@ async def lying(heads: Heads, made: Made) -> None:
         invented = Checkpoint(head.origin, head.size - 1, root)
         signed = cosign(heads.signer, heads.name, invented, cosignature.timestamp_s)
         for peer in heads.transport.peers.values():
-            peer.cosign([heads_wire.encode(SignedHead(invented, signed))])
+            peer.cosign([encode_head(SignedHead(invented, signed))])
     await honest(heads, made)
 
 

@@ -21,6 +21,7 @@ from tests.integration.single_node import SingleNode, code_of
 from tests.integration.test_peer_stream import hello
 from tests.transport_keys import channel, credential
 from tests.unit.ledger.wire import admit, revoke
+from tests.unit.node.declared import DECLARED
 from twinledger.client.operations import admit_identity
 from twinledger.consortium.identities import endorse_admin
 from twinledger.ledger.key_proof import prove_key
@@ -29,7 +30,6 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import METADATA_KEY, make_token
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
-from twinledger.node.calls.methods import METHODS as LINES
 from twinledger.node.calls.methods import Audience
 from twinledger.v1 import ledger_service_pb2, peer_service_pb2, twin_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
@@ -187,17 +187,17 @@ CALLERS: dict[str, tuple[Callable[[World, str], Metadata], str]] = {
 
 MEANT: dict[Audience, set[Role]] = {
     Audience.IDENTITIES: set(Role),
-    Audience.JUDGED: set(Role),
+    Audience.PER_CALLER: set(Role),
     Audience.STAFF: {Role.ADMIN, Role.OPERATOR, Role.AUDITOR},
     Audience.LEDGER_READERS: {Role.ADMIN, Role.AUDITOR},
-    Audience.KEEPERS: {Role.ADMIN, Role.OPERATOR},
+    Audience.OWN_OPERATORS: {Role.ADMIN, Role.OPERATOR},
 }
 
 
-def test_the_table_names_every_method_that_there_is():
+def test_every_method_that_there_is_is_declared():
     health = methods_of([health_pb2.DESCRIPTOR])
     named = {f"{m.containing_service.name}.{m.name}" for m in (*METHODS, *PEER_METHODS, *health)}
-    assert set(LINES) == named
+    assert set(DECLARED) == named
 
 
 def test_every_service_of_the_client_port_is_walked(world: World):
@@ -244,7 +244,7 @@ def wanted_of_clients() -> dict[str, dict[str, str]]:
     return {
         name: refused
         | {
-            role.name.lower(): LET_IN if role in MEANT[LINES[name].audience] else "ACCESS_DENIED"
+            role.name.lower(): LET_IN if role in MEANT[DECLARED[name].audience] else "ACCESS_DENIED"
             for role in Role
         }
         for name in PATHS

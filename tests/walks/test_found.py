@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import wraps
 from typing import Any
 from unittest.mock import patch
 
@@ -248,6 +249,7 @@ def test_a_list_has_what_its_node_executed_a_moment_ago(monkeypatch, waits: bool
 
     prove = LedgerService.prove
 
+    @wraps(prove)
     async def at_once(service: LedgerService, request: Any, caller: Any) -> bytes:
         request.settled = False
         return await prove(service, request, caller)

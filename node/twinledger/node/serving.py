@@ -1,18 +1,11 @@
-"""The two ports of a node: one for clients, one for other nodes, with everything they serve."""
+"""Step 3 of a node's start: puts the services on the port for clients and the port for peers."""
 
 import asyncio
 import logging
 import time
-from collections.abc import AsyncIterator, Collection
-from dataclasses import dataclass
+from collections.abc import Collection
 from functools import partial
 from typing import Final
-
-from google.protobuf.descriptor import FileDescriptor, ServiceDescriptor
-from google.protobuf.message import Message
-from grpc_health.v1 import health_pb2
-from grpc_reflection.v1alpha import reflection_pb2
-from grpc_reflection.v1alpha._async import ReflectionServicer
 
 from twinledger.consortium.identities import identities_at
 from twinledger.consortium.rules import MEMBERS_MAX
@@ -20,32 +13,25 @@ from twinledger.consortium.storing import find_endorsement, removed_members
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.assembly import Parts
 from twinledger.node.calls.authentication import Door
-from twinledger.node.calls.handlers import UNREAD_BYTES, certificate, nothing, service_handler
+from twinledger.node.calls.handlers import UNREAD_BYTES, Admission, service_handler
 from twinledger.node.calls.intake import MAX_OPEN_CALLS, Intake
-from twinledger.node.calls.methods import ENTRIES, TRANSACTIONS
+from twinledger.node.calls.methods import TRANSACTIONS, Service
 from twinledger.node.clock import Clock
 from twinledger.node.listening.connections import ConnectionWatch, Port
 from twinledger.node.listening.ports import ServedPort, Tls, new_server
 from twinledger.node.open_files import shares_of
 from twinledger.node.resources import Resources
 from twinledger.node.services.consortium_service import ConsortiumService
-from twinledger.node.services.health_service import HealthService
+from twinledger.node.services.health_service import HealthService, ReflectionService
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.operator_service import OperatorService
 from twinledger.node.services.peer_proofs import PeerProofs
-from twinledger.node.services.peer_service import PeerService
+from twinledger.node.services.peer_service import ENTRIES, PeerService
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.twin_service import TwinService
 from twinledger.node.services.updates import Updates
 from twinledger.node.snapshots.backup import BackupSender
 from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.v1 import (
-    consortium_service_pb2,
-    ledger_service_pb2,
-    operator_service_pb2,
-    peer_service_pb2,
-    twin_service_pb2,
-)
 
 _CLIENT_GRACE_S: Final = 2.0
 _PEER_GRACE_S: Final = 0.1
@@ -105,11 +91,11 @@ def _peer_intake() -> Intake:
 
 
 class Ports:
-    """Both servers; open from `open` to `close`."""
+    """The two gRPC ports of a node. They listen from `open` until `close`."""
 
     def __init__(self, resources: Resources, parts: Parts) -> None:
-        """Register every service; no port is open yet."""
-        self._foundation = resources
+        """Registers every service. No port is open yet."""
+        self._resources = resources
         addresses = resources.configuration.listen
         self.shares = shares = shares_of(resources.configuration.connections)
         for_clients = Port.at("clients", addresses.client, shares.clients, shares.address_percent)
@@ -117,62 +103,59 @@ class Ports:
             "peers", addresses.peer, shares.peers, shares.address_percent, for_nodes=True
         )
         self.connections = ConnectionWatch((for_clients, for_peers), resources.records.note_flood)
-        let_in = self.connections.let_in
-        self.door = door = _door(resources, parts.replica.clock)
+        self.door = _door(resources, parts.replica.clock)
+        self._intake = _client_intake(self.door)
+
         services = _client_services(resources, parts, self.connections)
-        files = [*services, reflection_pb2.DESCRIPTOR, health_pb2.DESCRIPTOR]
-        names = [_service(file).full_name for file in files]
-        services[reflection_pb2.DESCRIPTOR] = Reflection(ReflectionServicer(names))
-        self._intake = intake = _client_intake(door)
-        client_handlers = [
-            service_handler(
-                _service(file), implementation, intake, let_in, nothing, door, parts.readers
-            )
-            for file, implementation in services.items()
-        ]
+        protos = [service.DESCRIPTOR for service in services]
+        protos += ReflectionService.DESCRIPTOR, HealthService.DESCRIPTOR
+        names = [proto.full_name for proto in protos]
         self._health = HealthService(frozenset(["", *names]))
-        health = _service(health_pb2.DESCRIPTOR)
-        client_handlers.append(
-            service_handler(health, self._health, _health_intake(), _still_a_stranger)
-        )
-        peer_service = _peer_service(resources, parts)
-        peer_handler = service_handler(
-            _service(peer_service_pb2.DESCRIPTOR),
-            peer_service,
-            _peer_intake(),
-            let_in,
-            certificate,
-            blame=peer_service.refused,
-        )
-        self._clients = ServedPort(
-            for_clients,
-            addresses.client,
-            partial(
-                new_server,
-                TRANSACTIONS,
-                UNREAD_BYTES,
-                MAX_OPEN_CALLS // 4,
-                for_clients.most_at_host,
-                client_handlers,
-            ),
-            self._client_tls,
-            _CLIENT_GRACE_S,
-        )
-        self._peers = ServedPort(
-            for_peers,
-            addresses.peer,
-            partial(
-                new_server,
-                ENTRIES,
-                _PEER_UNREAD_BYTES,
-                _PEER_CALLS,
-                for_peers.most_at_host,
-                [peer_handler],
-            ),
-            self._peer_tls,
-            _PEER_GRACE_S,
-        )
+        self._clients = self._client_port(for_clients, [*services, ReflectionService(names)], parts)
+        self._peers = self._peer_port(for_peers, _peer_service(resources, parts))
         self._credentials_changed = asyncio.Event()
+
+    def _client_port(self, port: Port, services: list[Service], parts: Parts) -> ServedPort:
+        identities = Admission(
+            intake=self._intake,
+            door=self.door,
+            readers=parts.readers,
+            expect_bytes=self.connections.let_in,
+            on_refusal=None,
+        )
+        anyone = Admission(
+            intake=_health_intake(), door=None, readers=None, expect_bytes=None, on_refusal=None
+        )
+        handlers = [service_handler(service, identities) for service in services]
+        server = partial(
+            new_server,
+            message_bytes=TRANSACTIONS,
+            unread_bytes=UNREAD_BYTES,
+            calls=MAX_OPEN_CALLS // 4,
+            connections=port.most_at_host,
+            handlers=[*handlers, service_handler(self._health, anyone)],
+        )
+        address = self._resources.configuration.listen.client
+        return ServedPort(port, address, server, self._client_tls, _CLIENT_GRACE_S)
+
+    def _peer_port(self, port: Port, service: PeerService) -> ServedPort:
+        peers = Admission(
+            intake=_peer_intake(),
+            door=None,
+            readers=None,
+            expect_bytes=self.connections.let_in,
+            on_refusal=service.refused,
+        )
+        server = partial(
+            new_server,
+            message_bytes=ENTRIES,
+            unread_bytes=_PEER_UNREAD_BYTES,
+            calls=_PEER_CALLS,
+            connections=port.most_at_host,
+            handlers=[service_handler(service, peers)],
+        )
+        address = self._resources.configuration.listen.peer
+        return ServedPort(port, address, server, self._peer_tls, _PEER_GRACE_S)
 
     async def open(self) -> None:
         """Open both ports.
@@ -209,12 +192,12 @@ class Ports:
 
     def _client_tls(self) -> Tls | None:
         """Clients sign what they send: they need no certificate."""
-        records = self._foundation.records
-        return None if records.insecure else Tls.of(records.shown(self._foundation.held.held))
+        records = self._resources.records
+        return None if records.insecure else Tls.of(records.shown(self._resources.held.held))
 
     def _peer_tls(self) -> Tls | None:
-        records = self._foundation.records
-        own = records.shown_to_peers(self._foundation.held.held)
+        records = self._resources.records
+        own = records.shown_to_peers(self._resources.held.held)
         return None if records.insecure else Tls.of(own, records.roots())
 
     def executed(self, written: Collection[bytes]) -> None:
@@ -235,51 +218,28 @@ class Ports:
         await asyncio.gather(self._clients.close(), self._peers.close())
 
 
-def _still_a_stranger(_peer: str, _count: int) -> None:
-    """Whoever asks for health has not said who it is."""
-
-
-def _service(file: FileDescriptor) -> ServiceDescriptor:
-    (service,) = file.services_by_name.values()
-    return service
-
-
 def _door(resources: Resources, clock: Clock) -> Door:
     folder = resources.folder
     return Door(
-        resources.stores.chain,
-        folder.chain_id,
-        folder.node_id,
-        resources.member,
-        clock,
+        chain=resources.stores.chain,
+        chain_id=folder.chain_id,
+        node_id=folder.node_id,
+        member=resources.member,
+        clock=clock,
         known_height=resources.records.known_height,
     )
 
 
-@dataclass(frozen=True, slots=True)
-class Reflection:
-    """gRPC's reflection, behind the same door as everything else."""
-
-    servicer: ReflectionServicer
-
-    async def server_reflection_info(
-        self, requests: AsyncIterator[Message]
-    ) -> AsyncIterator[Message]:
-        """Tell what services there are."""
-        async for response in self.servicer.ServerReflectionInfo(requests, None):
-            yield response
-
-
 def _client_services(
     resources: Resources, parts: Parts, connections: ConnectionWatch
-) -> dict[FileDescriptor, object]:
-    chain = resources.stores.chain
-    chain_id = resources.folder.chain_id
+) -> list[Service]:
+    chain, folder = resources.stores.chain, resources.folder
+    chain_id = folder.chain_id
     paths = ChangePaths(
         resources.stores.heads, resources.genesis.body, partial(find_endorsement, chain)
     )
-    return {
-        ledger_service_pb2.DESCRIPTOR: LedgerService(
+    return [
+        LedgerService(
             submission=parts.submission,
             feed=parts.feed,
             chain=chain,
@@ -289,11 +249,9 @@ def _client_services(
             proving=Proving(chain, parts.heads, paths),
             readers=parts.readers,
         ),
-        twin_service_pb2.DESCRIPTOR: TwinService(
-            chain, Updates(chain), parts.feed, parts.watchers, parts.readers
-        ),
-        consortium_service_pb2.DESCRIPTOR: ConsortiumService(chain, chain_id),
-        operator_service_pb2.DESCRIPTOR: OperatorService(
+        TwinService(chain, Updates(chain), parts.feed, parts.watchers, parts.readers),
+        ConsortiumService(chain, chain_id),
+        OperatorService(
             resources=resources,
             replica=parts.replica,
             pool=parts.pool,
@@ -301,15 +259,10 @@ def _client_services(
             monitors=parts.monitors,
             connections=connections,
             heads=parts.heads,
-            backing_up=_backing_up(resources),
+            backups=BackupSender(resources.stores, folder.snapshots, folder.genesis),
             started_s=time.monotonic(),
         ),
-    }
-
-
-def _backing_up(resources: Resources) -> BackupSender:
-    folder = resources.folder
-    return BackupSender(resources.stores, folder.snapshots, folder.genesis)
+    ]
 
 
 def _peer_service(resources: Resources, parts: Parts) -> PeerService:

@@ -28,7 +28,7 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
-from twinledger.node.certifying import wire as heads_wire
+from twinledger.node.certifying.heads import encode_head
 from twinledger.node.peers.consensus_wire import encode
 from twinledger.node.peers.vote_signatures import sign_with
 from twinledger.v1.peer_service_pb2 import (
@@ -92,7 +92,7 @@ class HostileMember:
 
     def cosign(self, to: str, *heads: SignedHead) -> None:
         """Send what it signed to one node."""
-        batch = CosignatureBatch(cosignatures=[heads_wire.encode(head) for head in heads])
+        batch = CosignatureBatch(cosignatures=[encode_head(head) for head in heads])
         self._stream(to).put(ExchangeRequest(cosignatures=batch))
 
     def _stream(self, to: str) -> "_Stream":

@@ -25,7 +25,7 @@ from urllib.parse import unquote
 import grpc
 from google.protobuf import duration_pb2, message_factory
 from google.protobuf.any_pb2 import Any as AnyMessage
-from google.protobuf.descriptor import MethodDescriptor, ServiceDescriptor
+from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import DecodeError, Message
 from google.rpc import error_details_pb2, status_pb2
 
@@ -34,7 +34,7 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.node.calls.authentication import Caller, Door
 from twinledger.node.calls.intake import Intake, Room, Sender
-from twinledger.node.calls.methods import Audience, Method, method_of
+from twinledger.node.calls.methods import Audience, Method, Service, declared_methods, handler_name
 from twinledger.node.calls.readers import Readers, serialized
 from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers import bounds as peer_bounds
@@ -49,17 +49,15 @@ _RETRY_AFTER_US: Final = 500_000
 logger = logging.getLogger(__name__)
 
 Context = grpc.aio.ServicerContext[Any, Any]
-Told = Callable[[Context], tuple[Any, ...]]
-"""What of a call's context a service's methods are told, beside the request."""
+OnRefusal = Callable[[LedgerError, bytes | None], Awaitable[None]]
+"""Called with the error that ends a peer's call, and with the peer's certificate. The peer gets its
+answer only after this has returned."""
 
-Blame = Callable[..., Awaitable[None]]
-"""Called with the error that a call ended with, and what of its context the methods are told. The
-caller has its answer when it is done."""
+ExpectBytes = Callable[[str, int], None]
+"""Called with the gRPC peer of an admitted call and the number of further bytes that it may send:
+some that stay unread, the largest message while one is being read, and each message that was read.
+A negative number takes some of the allowance back."""
 
-LetIn = Callable[[str, int], None]
-"""Called with the peer of each call that was let in, as gRPC writes it, and how many bytes may come
-for it: some that nobody reads, the largest message while one is read, and each that was. A negative
-number takes some back."""
 _HEADERS_BYTES: Final = 2 << 10
 """Of a call."""
 UNREAD_BYTES: Final = 64 << 10
@@ -68,53 +66,43 @@ _LINE_BYTES_PER_S: Final = 1 << 20
 """Of a line over which large messages take long."""
 
 
-def nothing(_: Context) -> tuple[()]:
-    """The request alone."""
-    return ()
-
-
-def certificate(context: Context) -> tuple[bytes | None]:
-    """The certificate (DER) that the caller proved to hold; None when nothing is encrypted."""
-    shown = _certificate(context)
-    return (None if shown is None else to_der(shown),)
+def _certificate_der(context: Context) -> bytes | None:
+    """Returns the certificate that the caller proved to hold; None if nothing is encrypted."""
+    pem = _certificate(context)
+    return None if pem is None else to_der(pem)
 
 
 def _certificate(context: Context) -> bytes | None:
     return next(iter(context.auth_context().get("x509_pem_cert", ())), None)
 
 
-def service_handler(
-    service: ServiceDescriptor,
-    implementation: object,
-    intake: Intake,
-    let_in: LetIn,
-    told: Told = nothing,
-    door: Door | None = None,
-    readers: Readers | None = None,
-    blame: Blame | None = None,
-) -> "grpc.GenericRpcHandler[Any, Any]":
-    """Return the handler of a whole service.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Admission:
+    """The parts that admit and run the calls of one kind of caller: clients, peers or anyone."""
 
-    `implementation` has one function for each method, named as the method in snake case; it takes
-    the request, then what `told` returns, and the caller when the method itself judges what it
-    tells. A coroutine, or the async generator of a stream, runs on the event loop; a plain function
-    runs in a thread of `readers`, in the caller's turn. `door` lets callers in; None for what
-    takes no token: peers prove who they are by their certificates, and health is told to anybody.
-    `let_in` is called for each call that may go on, and for what it sends; `blame`, where that
-    matters, for each that is refused.
-    """
-
-    def handler(method: MethodDescriptor) -> "grpc.RpcMethodHandler[Any, Any]":
-        call = getattr(implementation, _snake(method.name))
-        entrance = Entrance.of(method, intake, let_in, told, door, readers, blame)
-        return _method_handler(method, call, entrance)
-
-    handlers = {method.name: handler(method) for method in service.methods}
-    return grpc.method_handlers_generic_handler(service.full_name, handlers)
+    intake: Intake
+    door: Door | None
+    """None where calls carry no token: peers present certificates, and health is open to anyone."""
+    readers: Readers | None
+    """None where no handler is a plain function."""
+    expect_bytes: ExpectBytes | None
+    """None where a call does not make its connection a known one."""
+    on_refusal: OnRefusal | None
+    """Set for peers only, which are charged for refused calls."""
 
 
-def _snake(name: str) -> str:
-    return "".join("_" + c.lower() if c.isupper() else c for c in name).lstrip("_")
+def service_handler(service: Service, admission: Admission) -> "grpc.GenericRpcHandler[Any, Any]":
+    """Returns the gRPC handler of all methods of a service, each guarded as its `@rpc` declares."""
+    proto, declared = service.DESCRIPTOR, declared_methods(type(service))
+    handlers = {
+        method.name: _method_handler(
+            method,
+            getattr(service, handler_name(method.name)),
+            Entrance(f"/{proto.full_name}/{method.name}", declared[method.name], admission),
+        )
+        for method in proto.methods
+    }
+    return grpc.method_handlers_generic_handler(proto.full_name, handlers)
 
 
 def _method_handler(
@@ -126,7 +114,7 @@ def _method_handler(
         if method.server_streaming
         else grpc.stream_unary_rpc_method_handler
     )
-    requests = RequestType.of(method)
+    requests = RequestType.of(method, entrance.method)
     read = requests.each if method.client_streaming else requests.first
     return handler(wrap(method.name, call, entrance, read))
 
@@ -139,7 +127,7 @@ def _serialized(response: Message | bytes) -> bytes:
 _IPV4_BYTES: Final = 4
 _WITHOUT_TOKEN: Final = frozenset({Audience.NODES, Audience.ANYBODY})
 
-_WITH_CALLER: Final = frozenset({Audience.JUDGED, Audience.LEDGER_READERS})
+_WITH_CALLER: Final = frozenset({Audience.PER_CALLER, Audience.LEDGER_READERS})
 """Their methods judge what a caller sees, or read blocks in its turn."""
 
 
@@ -149,52 +137,35 @@ class Entrance:
 
     path: str
     method: Method
-    intake: Intake
-    let_in: LetIn
-    told: Told
-    door: Door | None
-    readers: Readers | None
-    blame: Blame | None
+    admission: Admission
 
-    @classmethod
-    def of(
-        cls,
-        method: MethodDescriptor,
-        intake: Intake,
-        let_in: LetIn,
-        told: Told,
-        door: Door | None,
-        readers: Readers | None,
-        blame: Blame | None = None,
-    ) -> "Entrance":
-        """Return the entrance of a method; only what is for others than identities has no door."""
-        path = f"/{method.containing_service.full_name}/{method.name}"
-        known = method_of(method)
-        invariant(
-            (door is None) == (known.audience in _WITHOUT_TOKEN),
-            f"{path} is for {known.audience.value}",
-        )
-        invariant(known.request_bytes <= intake.message_bytes, f"{path} takes more than its port")
-        return cls(path, known, intake, let_in, told, door, readers, blame)
+    def __post_init__(self) -> None:
+        """Refuses a method whose audience or request size does not suit its port."""
+        audience, admission = self.method.audience, self.admission
+        suits = (admission.door is None) == (audience in _WITHOUT_TOKEN)
+        invariant(suits, f"{self.path} is for {audience.value}")
+        fits = self.method.request_bytes <= admission.intake.message_bytes
+        invariant(fits, f"{self.path} accepts larger requests than its port")
 
     async def refuse(self, error: LedgerError, context: Context) -> NoReturn:
-        """End a call, when whoever wants to know of it lets it have its answer."""
-        if self.blame is not None:
-            await self.blame(error, *self.told(context))
+        """Ends a call with an error, after `on_refusal` has returned."""
+        if self.admission.on_refusal is not None:
+            await self.admission.on_refusal(error, _certificate_der(context))
         await abort(context, error)
 
     def enter(self, context: Context) -> Caller | None:
-        """Find out who calls; None where there is no door."""
-        caller = None
-        if self.door is not None:
-            metadata = context.invocation_metadata() or ()
-            caller = self.door.enter(self.path, self.method.audience, metadata)
-        return caller
+        """Authenticates the caller. Returns None for methods that take no token."""
+        if self.admission.door is None:
+            return None
+        metadata = context.invocation_metadata() or ()
+        return self.admission.door.enter(self.path, self.method.audience, metadata)
 
     def measured(self, requests: "Requests", context: Context) -> "Requests":
-        """Return the messages of a call that was let in, and note what may come for them."""
-        let_in = partial(self.let_in, context.peer())
-        return _Measured(requests, let_in, self.method.request_bytes)
+        """Returns the messages of an admitted call, and reports how many bytes to expect."""
+        if self.admission.expect_bytes is None:
+            return requests
+        expect_bytes = partial(self.admission.expect_bytes, context.peer())
+        return _Measured(requests, expect_bytes, self.method.request_bytes)
 
     def sender(self, context: Context, caller: Caller | None) -> Sender:
         """Return whom a call is counted for."""
@@ -213,8 +184,8 @@ class Entrance:
         """Have a method make its answer: a coroutine here, a plain function in a thread."""
         if iscoroutinefunction(call):
             return cast("Awaitable[Message | bytes]", call(*arguments))
-        invariant(self.readers is not None, f"{self.path} reads in a thread")
-        readers = cast("Readers", self.readers)
+        invariant(self.admission.readers is not None, f"{self.path} reads in a thread")
+        readers = cast("Readers", self.admission.readers)
         return readers.run(sender, lambda: serialized(call(*arguments)))
 
     def hold(self, sender: Sender, context: Context, answer: Message | bytes) -> bytes:
@@ -224,7 +195,7 @@ class Entrance:
         """
         raw = _serialized(answer)
         try:
-            taken = self.intake.answer(sender, len(raw))
+            taken = self.admission.intake.answer(sender, len(raw))
         except LedgerError as error:
             if not self.method.submits:
                 raise
@@ -234,10 +205,11 @@ class Entrance:
         context.add_done_callback(lambda _: taken())  # type: ignore[arg-type]
         return raw
 
-    def tells(self, context: Context, caller: Caller | None) -> tuple[Any, ...]:
-        """What the method is told beside the request."""
-        judged = (caller,) if caller and self.method.audience in _WITH_CALLER else ()
-        return *self.told(context), *judged
+    def arguments(self, context: Context, caller: Caller | None) -> tuple[Any, ...]:
+        """Returns the handler's arguments after the request."""
+        if self.method.audience is Audience.NODES:
+            return (_certificate_der(context),)
+        return (caller,) if self.method.audience in _WITH_CALLER else ()
 
 
 def _keep_rights() -> None:
@@ -259,21 +231,21 @@ class _Measured(AsyncIterator[bytes]):
     """The messages of a call. The largest there may be can come while one is waited for."""
 
     requests: Requests
-    let_in: Callable[[int], None]
+    expect_bytes: Callable[[int], None]
     largest: int
 
     def __post_init__(self) -> None:
-        self.let_in(_HEADERS_BYTES + min(self.largest, UNREAD_BYTES))
+        self.expect_bytes(_HEADERS_BYTES + min(self.largest, UNREAD_BYTES))
 
     async def __anext__(self) -> bytes:
         began_s, raw = time.monotonic(), None
-        self.let_in(self.largest)
+        self.expect_bytes(self.largest)
         try:
             raw = await anext(self.requests)
         finally:
             # Nobody knows how much came of a message that took too long for its client.
             part = min(self.largest, int(_LINE_BYTES_PER_S * (time.monotonic() - began_s)))
-            self.let_in((part if raw is None else len(raw)) - self.largest)
+            self.expect_bytes((part if raw is None else len(raw)) - self.largest)
         return raw
 
 
@@ -292,11 +264,11 @@ class RequestType:
     """Whether other nodes send it: the fields of what clients send are checked by each method."""
 
     @classmethod
-    def of(cls, method: MethodDescriptor) -> "RequestType":
-        """Return what a method takes."""
-        kind, known = message_factory.GetMessageClass(method.input_type), method_of(method)
-        of_nodes = known.audience is Audience.NODES
-        return cls(kind, known.request_bytes, Shape.of(method.input_type), of_nodes)
+    def of(cls, method: MethodDescriptor, declared: Method) -> "RequestType":
+        """Returns the request type of a method."""
+        kind = message_factory.GetMessageClass(method.input_type)
+        of_nodes = declared.audience is Audience.NODES
+        return cls(kind, declared.request_bytes, Shape.of(method.input_type), of_nodes)
 
     def parse(self, raw: bytes) -> Message:
         """Return a request.
@@ -336,9 +308,9 @@ def _answer_one(
         caller = entrance.enter(context)
         measured = entrance.measured(requests, context)
         sender = entrance.sender(context, caller)
-        async with entrance.intake.open(sender) as room:
+        async with entrance.admission.intake.open(sender) as room:
             request = await room.until_closed(read(measured, room))
-            told = entrance.tells(context, caller)
+            told = entrance.arguments(context, caller)
             answering = entrance.answer(sender, call, request, *told)
             if not entrance.method.submits:
                 answering = room.until_closed(answering)
@@ -368,14 +340,16 @@ def _answer_stream(
             caller = entrance.enter(context)
             measured = entrance.measured(requests, context)
             sender = entrance.sender(context, caller)
-            async with entrance.intake.open(sender) as room:
+            async with entrance.admission.intake.open(sender) as room:
                 request = await room.until_closed(read(measured, room))
-                async with aclosing(call(request, *entrance.tells(context, caller))) as responses:
+                async with aclosing(
+                    call(request, *entrance.arguments(context, caller))
+                ) as responses:
                     while (response := await room.until_closed(anext(responses, None))) is not None:
                         if caller is not None:
                             caller.look_again()
                         part = _serialized(response)
-                        taken = entrance.intake.answer(sender, len(part))
+                        taken = entrance.admission.intake.answer(sender, len(part))
                         try:
                             yield part
                         finally:

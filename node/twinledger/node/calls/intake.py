@@ -14,14 +14,13 @@ has less than its part open gets in.
 
 import asyncio
 from collections import Counter, deque
-from collections.abc import AsyncIterator, Callable, Hashable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Hashable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.closing import Closable
 
 MAX_OPEN_CALLS: Final = 4096
 """Streams included, over all callers of a port."""
@@ -30,6 +29,8 @@ _PATIENCE_S: Final = 1.0
 _MESSAGE_S: Final = 30.0
 """How long the message of a call may take: 1 MiB over a line of 300 kbit/s."""
 _RETRY_AFTER_US: Final = 500_000
+
+Result = TypeVar("Result")
 
 
 class Sender(NamedTuple):
@@ -235,6 +236,44 @@ class Intake:
 
 
 @dataclass(slots=True, eq=False)
+class Closable:
+    """A call that can be closed while it waits."""
+
+    closed_by: LedgerError | None = field(default=None, init=False)
+    _waiting: asyncio.Timeout | None = field(default=None, init=False)
+
+    def close(self, error: LedgerError) -> None:
+        """End it now, with this error; one that is closed already stays as it is."""
+        if self.closed_by is not None:
+            return
+        self.closed_by = error
+        if self._waiting is not None:
+            self._waiting.reschedule(asyncio.get_running_loop().time())
+
+    async def until_closed(self, work: Awaitable[Result]) -> Result:
+        """Await what the call waits for, and nothing that sends an answer.
+
+        To cut off an answer half sent would end the call without telling the other side.
+
+        Raises:
+            LedgerError: it was closed.
+        """
+        if self.closed_by is not None:
+            if isinstance(work, Coroutine):
+                work.close()
+            raise self.closed_by
+        try:
+            async with asyncio.timeout(None) as self._waiting:
+                return await work
+        except TimeoutError:
+            if self.closed_by is None:
+                raise
+            raise self.closed_by from None
+        finally:
+            self._waiting = None
+
+
+@dataclass(slots=True, eq=False)
 class Room(Closable):
     """An open call and the bytes that it holds of its caller's share."""
 
@@ -268,3 +307,20 @@ class Room(Closable):
 
 def _overloaded(detail: str) -> LedgerError:
     return LedgerError(Code.OVERLOADED, detail, retry_after_us=_RETRY_AFTER_US)
+
+
+class Gate:
+    """Counts open calls. Enter it for as long as a call is open."""
+
+    def __init__(self, most: int) -> None:
+        """`most` calls may be open at once."""
+        self._most = most
+        self._open = 0
+
+    def __enter__(self) -> None:
+        if self._open >= self._most:
+            raise _overloaded(f"{self._open} calls are open")
+        self._open += 1
+
+    def __exit__(self, *_: object) -> None:
+        self._open -= 1

@@ -1,118 +1,130 @@
-"""Every method of both ports, a line each: who may call it, and how large a request it takes.
+"""Declares the methods of services: who may call each, and how large its requests may be.
 
-A method without a line keeps the node from starting: none can be open to all, or without a bound,
-by being forgotten. The sizes hold whatever limits a consortium agrees on.
+The declaration is one `@rpc(...)` line above the method's handler. A node refuses to start if a
+method of a service's proto has no declared handler, so a forgotten method can be neither open to
+everyone nor unbounded. The sizes are valid for any limits that a consortium can agree on.
 """
 
+import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final
+from typing import Any, ClassVar, Final, Protocol, TypeVar
 
-from google.protobuf.descriptor import MethodDescriptor
+from google.protobuf.descriptor import ServiceDescriptor
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.roles import Role
-from twinledger.node.ordering.proposer import FORWARD_BYTES
-from twinledger.node.peers.consensus_wire import ENTRY_BYTES_MAX
+
+FRAME_BYTES: Final = 64 << 10
+"""Room for the other fields of a request that carries transactions or blocks."""
+
+FIELDS: Final = 16 << 10
+"""The size of a request with a few names and numbers."""
+LISTS: Final = 256 << 10
+"""The size of a request with up to 1,000 ids or keys."""
+TRANSACTIONS: Final = RANGES["max_transaction_bytes"][1] + FRAME_BYTES
+"""The size of a request with the largest possible transaction, or many. The SDK fills 1 MiB."""
+
+DEFAULT_PAGE: Final = 100
+MAX_PAGE: Final = 1000
+
+Handler = TypeVar("Handler", bound=Callable[..., Any])
 
 
 class Audience(Enum):
-    """Who may make a call. On the port of clients that is a registered identity, not revoked."""
+    """Who may call a method. An identity must be registered and not revoked."""
 
     IDENTITIES = "every identity"
-    JUDGED = "every identity, and the method itself decides what it is told"
+    PER_CALLER = "every identity, and the handler decides what the caller may see or do"
     STAFF = "admins, operators and auditors"
     LEDGER_READERS = "admins and auditors"
-    KEEPERS = "admins and operators of the member whose node it is"
+    OWN_OPERATORS = "admins and operators of the member whose node it is"
     NODES = "nodes of the consortium, by their certificates"
-    ANYBODY = "whoever connects"
+    ANYBODY = "anyone who connects"
 
 
 @dataclass(frozen=True, slots=True)
 class Method:
-    """Who may call a method, and how large its requests may be."""
+    """The declaration of one method."""
 
     audience: Audience
     request_bytes: int
-    """The largest message that it takes."""
+    """The size of the largest request message that it accepts."""
     submits: bool = False
-    """Whether it answers once what became of transactions. They may be what takes rights from their
-    sender, who is to learn of it."""
+    """Whether its only answer reports the outcome of transactions. Such a call stays open when its
+    caller loses its rights: those very transactions may be the cause."""
 
 
-_FRAMES: Final = 64 << 10
-"""Room for the fields of a request beside its transactions or blocks."""
+class Service(Protocol):
+    """A class with one `@rpc` handler for each method of a service in a proto file."""
 
-FIELDS: Final = 16 << 10
-"""Some names and numbers."""
-LISTS: Final = 256 << 10
-"""Up to 1,000 ids or keys."""
-TRANSACTIONS: Final = RANGES["max_transaction_bytes"][1] + _FRAMES
-"""One of the largest that a consortium may permit, or many. The SDK fills 1 MiB."""
-FORWARDED: Final = FORWARD_BYTES + _FRAMES
-ENTRIES: Final = ENTRY_BYTES_MAX + _FRAMES
-"""One of the largest entries that there may be in a log, or many."""
+    DESCRIPTOR: ClassVar[ServiceDescriptor]
 
-METHODS: Final[dict[str, Method]] = {
-    "LedgerService.Submit": Method(Audience.JUDGED, TRANSACTIONS, submits=True),
-    "LedgerService.SubmitBatch": Method(Audience.JUDGED, TRANSACTIONS, submits=True),
-    "LedgerService.SubmitStream": Method(Audience.JUDGED, TRANSACTIONS),
-    "LedgerService.GetTransaction": Method(Audience.JUDGED, FIELDS),
-    "LedgerService.GetBlock": Method(Audience.LEDGER_READERS, FIELDS),
-    "LedgerService.StreamBlocks": Method(Audience.LEDGER_READERS, FIELDS),
-    "LedgerService.Prove": Method(Audience.JUDGED, LISTS),
-    "LedgerService.GetHead": Method(Audience.IDENTITIES, FIELDS),
-    "LedgerService.GetReadHeight": Method(Audience.IDENTITIES, FIELDS),
-    "LedgerService.ListEvidence": Method(Audience.IDENTITIES, FIELDS),
-    "TwinService.GetTwin": Method(Audience.JUDGED, FIELDS),
-    "TwinService.ListTwins": Method(Audience.JUDGED, FIELDS),
-    "TwinService.GetHistory": Method(Audience.JUDGED, FIELDS),
-    "TwinService.Trace": Method(Audience.JUDGED, LISTS),
-    "TwinService.Watch": Method(Audience.JUDGED, LISTS),
-    "TwinService.GetAccess": Method(Audience.JUDGED, FIELDS),
-    "TwinService.ExplainAccess": Method(Audience.JUDGED, FIELDS),
-    "ConsortiumService.GetConsortium": Method(Audience.IDENTITIES, FIELDS),
-    "ConsortiumService.ListProposals": Method(Audience.IDENTITIES, FIELDS),
-    "ConsortiumService.ListIdentities": Method(Audience.IDENTITIES, FIELDS),
-    "OperatorService.GetStatus": Method(Audience.STAFF, FIELDS),
-    "OperatorService.TransferLeadership": Method(Audience.KEEPERS, FIELDS),
-    "OperatorService.Drain": Method(Audience.KEEPERS, FIELDS),
-    "OperatorService.ShutOut": Method(Audience.KEEPERS, FIELDS),
-    "OperatorService.Backup": Method(Audience.KEEPERS, FIELDS),
-    "ServerReflection.ServerReflectionInfo": Method(Audience.IDENTITIES, FIELDS),
-    "Health.Check": Method(Audience.ANYBODY, FIELDS),
-    "Health.List": Method(Audience.ANYBODY, FIELDS),
-    "Health.Watch": Method(Audience.ANYBODY, FIELDS),
-    "PeerService.Exchange": Method(Audience.NODES, ENTRIES),
-    "PeerService.ForwardTransactions": Method(Audience.NODES, FORWARDED),
-    "PeerService.FetchSnapshot": Method(Audience.NODES, FIELDS),
-    "PeerService.GetCertificates": Method(Audience.NODES, FIELDS),
-    "PeerService.GetConsistency": Method(Audience.NODES, FIELDS),
-    "PeerService.GetExecuted": Method(Audience.NODES, FIELDS),
-    "PeerService.GetState": Method(Audience.NODES, LISTS),
-}
-"""By service and method."""
+
+def rpc(
+    audience: Audience, request_bytes: int, *, submits: bool = False
+) -> Callable[[Handler], Handler]:
+    """Declares the handler of the proto's method of the same name, written in snake case.
+
+    The handler takes the request. For PER_CALLER and LEDGER_READERS it also takes the `Caller`, and
+    for NODES the calling node's certificate. A coroutine, or the async generator of a stream, runs
+    on the event loop. A plain function runs in a thread of `Readers` and may read the disk.
+    """
+
+    def declare(handler: Handler) -> Handler:
+        vars(handler)["rpc"] = Method(audience, request_bytes, submits)
+        return handler
+
+    return declare
+
+
+def handler_name(method_name: str) -> str:
+    """Returns the name of a method's handler: `get_twin` for `GetTwin`."""
+    return re.sub("(?<=.)(?=[A-Z])", "_", method_name).lower()
+
+
+def declared_methods(service: type[Service]) -> dict[str, Method]:
+    """Returns the declaration of each method of a service, by the method's name in the proto.
+
+    Breaks an invariant if a method has no declared handler, or a declared handler no method.
+    """
+    proto = service.DESCRIPTOR
+    declared = {name: each.rpc for name, each in vars(service).items() if hasattr(each, "rpc")}
+    methods = dict[str, Method]()
+    for method in proto.methods:
+        name = handler_name(method.name)
+        missing = f"{proto.name}.{method.name} needs a handler `{name}` that is declared with @rpc"
+        invariant(name in declared, missing)
+        methods[method.name] = declared.pop(name)
+    invariant(not declared, f"the proto of {proto.name} has no method for {', '.join(declared)}")
+    return methods
+
 
 _ROLES: Final = {
     Audience.STAFF: frozenset({Role.ADMIN, Role.OPERATOR, Role.AUDITOR}),
     Audience.LEDGER_READERS: frozenset({Role.ADMIN, Role.AUDITOR}),
-    Audience.KEEPERS: frozenset({Role.ADMIN, Role.OPERATOR}),
+    Audience.OWN_OPERATORS: frozenset({Role.ADMIN, Role.OPERATOR}),
 }
 
 
-def method_of(method: MethodDescriptor) -> Method:
-    """Return what holds for a method."""
-    name = f"{method.containing_service.name}.{method.name}"
-    invariant(name in METHODS, f"{name} is not in methods.py: say who may call it")
-    return METHODS[name]
-
-
 def require_audience(audience: Audience, caller: IdentityRecord, member: str) -> None:
-    """Refuses, with ACCESS_DENIED, a caller that is not meant; `member` runs the node."""
+    """Raises ACCESS_DENIED for a caller outside the audience. `member` runs this node."""
     roles = _ROLES.get(audience)
     if roles is not None and caller.role not in roles:
         raise LedgerError(Code.ACCESS_DENIED, f"it is for {audience.value}")
-    if audience is Audience.KEEPERS and caller.member != member:
+    if audience is Audience.OWN_OPERATORS and caller.member != member:
         raise LedgerError(Code.ACCESS_DENIED, f"it is for {audience.value}")
+
+
+def page_size(requested: int) -> int:
+    """Returns the size of a page of any list; 0 requests the default.
+
+    Raises:
+        LedgerError: BAD_REQUEST when more than MAX_PAGE are requested.
+    """
+    if requested > MAX_PAGE:
+        raise LedgerError(Code.BAD_REQUEST, f"page_size is at most {MAX_PAGE}")
+    return requested or DEFAULT_PAGE

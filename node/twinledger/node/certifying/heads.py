@@ -28,7 +28,6 @@ from twinledger.ledger.heads.checkpoint import Checkpoint, epoch_of
 from twinledger.ledger.heads.cosignature import Cosignature, cosign
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
-from twinledger.node.certifying import wire as heads_wire
 from twinledger.node.certifying.asking import HeadAsking
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
@@ -36,7 +35,7 @@ from twinledger.node.peers.transport import Peer, Transport
 from twinledger.storage.heads.book import HeadBook
 from twinledger.storage.heads.mark import HeadMark, SignedMark
 from twinledger.storage.log.store import LogStore
-from twinledger.v1.peer_service_pb2 import CosignatureBatch
+from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
 SAVE_S: Final = 0.2
 BEAT_S: Final = 1.0
@@ -136,7 +135,7 @@ class Heads:
 
     def received(self, sender: NodeId, batch: CosignatureBatch) -> None:
         """Take what another node sent."""
-        heads = heads_wire.decode(batch, self.keeper.own.origin)
+        heads = decode_heads(batch, self.keeper.own.origin)
         leads = self._are_many and sender == self.leader()
         self.keeper.received(heads, self._witness_of(sender), leads=leads)
         self._to_check.set()
@@ -204,7 +203,7 @@ class Heads:
     async def _take_made(self, made: Made) -> None:
         found = self.keeper.signed(made, self.signer.public_key)
         self._newest, self._quiet = SignedHead(*made[-1]), False
-        messages = [heads_wire.encode(SignedHead(*each)) for each in made]
+        messages = [encode_head(SignedHead(*each)) for each in made]
         for peer in self._hearers([head.size for head, _ in made]):
             peer.cosign(messages)
         self._to_check.set()
@@ -224,7 +223,7 @@ class Heads:
         ]
 
     def _send_newest(self, node_id: NodeId, *, asks: bool = False) -> None:
-        newest = [] if self._newest is None else [heads_wire.encode(self._newest)]
+        newest = [] if self._newest is None else [encode_head(self._newest)]
         if (newest or asks) and node_id in self.transport.peers:
             self.transport.peers[node_id].cosign(newest, asks=asks)
 
@@ -318,7 +317,7 @@ class Heads:
 
     def _pass_on(self, heads: Sequence[SignedHead]) -> None:
         """Send everybody what others signed."""
-        messages = [heads_wire.encode(head) for head in heads[:COSIGNATURES_MAX]]
+        messages = [encode_head(head) for head in heads[:COSIGNATURES_MAX]]
         for peer in self.transport.peers.values():
             peer.cosign(messages)
 
@@ -373,3 +372,26 @@ class Heads:
             return None
         self.set_number = consortium.set_number
         return witness_set(consortium)
+
+
+def encode_head(head: SignedHead) -> HeadCosignature:
+    """Return the message of a signed head; its origin is the stream's chain."""
+    made = head.cosignature
+    return HeadCosignature(
+        signer=made.name,
+        size=head.checkpoint.size,
+        root=head.checkpoint.root,
+        timestamp_s=made.timestamp_s,
+        signature=made.signature,
+    )
+
+
+def decode_heads(batch: CosignatureBatch, origin: str) -> list[SignedHead]:
+    """Return the heads of a batch that is within its bounds; no signature is checked."""
+    return [
+        SignedHead(
+            Checkpoint(origin, wire.size, wire.root),
+            Cosignature(wire.signer, wire.timestamp_s, wire.signature),
+        )
+        for wire in batch.cosignatures
+    ]

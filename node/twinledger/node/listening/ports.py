@@ -187,7 +187,9 @@ class ServedPort:
         # Not before the previous server is out of use: what fails until then is done again.
         self._tls = wanted
         while len(self._servers) > SERVERS_MAX:
-            await self._servers[0].stop(self._grace_s)
+            # If a `stop` is cancelled after its grace, every later one raises CancelledError, and
+            # `close` would end the node's shutdown before its stores are closed.
+            await asyncio.shield(self._servers[0].stop(self._grace_s))
             del self._servers[0]
 
     async def _listening(self) -> list[socket.socket]:

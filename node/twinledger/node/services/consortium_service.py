@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import islice
+from typing import ClassVar
 
 from twinledger.consortium.identities import (
     IdentityRecord,
@@ -14,7 +15,12 @@ from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
 from twinledger.consortium.proposals import count, proposal_key
 from twinledger.consortium.protocol import PROTOCOL_KEY
 from twinledger.ledger.names import IdentityName
-from twinledger.node.services.paging import page_size
+from twinledger.node.calls.methods import (
+    FIELDS,
+    Audience,
+    page_size,
+    rpc,
+)
 from twinledger.node.services.rendering import identity_message, member_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
@@ -25,9 +31,12 @@ from twinledger.v1 import consortium_service_pb2 as pb
 class ConsortiumService:
     """The implementation; every method serves the rpc of its name."""
 
+    DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["ConsortiumService"]
+
     chain: ChainStore
     chain_id: bytes
 
+    @rpc(Audience.IDENTITIES, FIELDS)
     def get_consortium(self, _: pb.GetConsortiumRequest) -> pb.GetConsortiumResponse:
         """Return the members and their nodes."""
         with self.chain.snapshot() as state:
@@ -43,6 +52,7 @@ class ConsortiumService:
                 protocol=state.get(PROTOCOL_KEY) or b"",
             )
 
+    @rpc(Audience.IDENTITIES, FIELDS)
     def list_proposals(self, request: pb.ListProposalsRequest) -> pb.ListProposalsResponse:
         """Return a page of proposals, the newest first."""
         size = page_size(request.page_size)
@@ -61,6 +71,7 @@ class ConsortiumService:
                 block_time_us=state.header(height).time_us,
             )
 
+    @rpc(Audience.IDENTITIES, FIELDS)
     def list_identities(self, request: pb.ListIdentitiesRequest) -> pb.ListIdentitiesResponse:
         """Return a page of identities."""
         size = page_size(request.page_size)

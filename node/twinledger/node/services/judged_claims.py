@@ -7,7 +7,7 @@ from typing import Any, Final
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.node.services.paging import page_size
+from twinledger.node.calls.methods import page_size
 from twinledger.node.services.proof_visibility import ProofSight
 from twinledger.proofs.building import reads as read_builder
 from twinledger.proofs.building.builder import Builder

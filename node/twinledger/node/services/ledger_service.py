@@ -1,21 +1,24 @@
 """LedgerService: submitting, transaction status, blocks and the head."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import ClassVar, Final
 
+from twinledger.consortium.convictions import convictions
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.heads.evidence import Evidence, decode_evidence
+from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, rpc
 from twinledger.node.calls.readers import Readers, serialized
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Standing, Submission, settled
 from twinledger.node.ordering.turns import Account, in_pieces
-from twinledger.node.services.evidence_answers import evidence_response
 from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, error_message, status_message
@@ -38,6 +41,8 @@ CERTIFYING_S: Final = 3.0
 class LedgerService:
     """The implementation; every method serves the rpc of its name."""
 
+    DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["LedgerService"]
+
     submission: Submission
     feed: Feed[Outcome]
     chain: ChainStore
@@ -47,6 +52,7 @@ class LedgerService:
     proving: Proving
     readers: Readers
 
+    @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
     async def submit(self, request: pb.SubmitRequest, caller: Caller) -> pb.SubmitResponse:
         """Submit one transaction; the call itself counts as the request."""
         async with self._outcomes(caller) as outcomes:
@@ -56,6 +62,7 @@ class LedgerService:
             raise outcome
         return pb.SubmitResponse(status=self._status(transaction_id, outcome))
 
+    @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
     async def submit_batch(
         self, request: pb.SubmitBatchRequest, caller: Caller
     ) -> pb.SubmitBatchResponse:
@@ -70,6 +77,7 @@ class LedgerService:
                 results[sequence] = self._result(sequence, transaction_id, outcome)
         return pb.SubmitBatchResponse(results=results)
 
+    @rpc(Audience.PER_CALLER, TRANSACTIONS)
     async def submit_stream(
         self, requests: AsyncIterator[pb.SubmitStreamRequest], caller: Caller
     ) -> AsyncIterator[pb.SubmitStreamResponse]:
@@ -117,6 +125,7 @@ class LedgerService:
         if refused:
             outcomes.refuse(first + passed, len(refused), caller.refusal())
 
+    @rpc(Audience.PER_CALLER, FIELDS)
     def get_transaction(
         self, request: pb.GetTransactionRequest, caller: Caller
     ) -> pb.GetTransactionResponse:
@@ -130,10 +139,12 @@ class LedgerService:
             standing = None  # its receipt names twins that the caller may not be allowed to see
         return pb.GetTransactionResponse(status=self._status(transaction_id, standing))
 
+    @rpc(Audience.LEDGER_READERS, FIELDS)
     def get_block(self, request: pb.GetBlockRequest, _caller: Caller) -> pb.GetBlockResponse:
         """Return one block."""
         return pb.GetBlockResponse(block=self._block(request.height))
 
+    @rpc(Audience.LEDGER_READERS, FIELDS)
     async def stream_blocks(
         self, request: pb.StreamBlocksRequest, caller: Caller
     ) -> AsyncIterator[bytes]:
@@ -145,6 +156,7 @@ class LedgerService:
             yield await self.readers.run(caller.sender, self._streamed, height)
             height += 1
 
+    @rpc(Audience.IDENTITIES, FIELDS)
     async def get_head(self, request: pb.GetHeadRequest) -> pb.GetHeadResponse:
         """Return the newest executed block's header."""
         await self.feed.reached(request.min_height)
@@ -158,12 +170,14 @@ class LedgerService:
             certified_height=certificate.checkpoint.height if certificate else 0,
         )
 
+    @rpc(Audience.IDENTITIES, FIELDS)
     def list_evidence(self, _: pb.ListEvidenceRequest) -> pb.ListEvidenceResponse:
         """Return what convicts witnesses of signing two histories."""
         found = tuple(self.heads.keeper.suspicions.evidence.values())
         with self.chain.snapshot() as state:
-            return evidence_response(found, state)
+            return _evidence_response(found, state)
 
+    @rpc(Audience.PER_CALLER, LISTS)
     async def prove(self, request: pb.ProveRequest, caller: Caller) -> bytes:
         """Return what proves a claim."""
         if request.min_height:
@@ -192,6 +206,7 @@ class LedgerService:
             detail = f"height {height} is not certified yet, the newest that is is {newest}"
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail) from None
 
+    @rpc(Audience.IDENTITIES, FIELDS)
     async def get_read_height(self, _: pb.GetReadHeightRequest) -> pb.GetReadHeightResponse:
         """Return the height from which a read sees everything acknowledged before."""
         return pb.GetReadHeightResponse(height=await self.reads.height())
@@ -225,3 +240,23 @@ class LedgerService:
 def _check_batch(transactions: Sequence[bytes]) -> None:
     if len(transactions) > MAX_BATCH:
         raise LedgerError(Code.BAD_REQUEST, f"at most {MAX_BATCH} transactions in a message")
+
+
+def _evidence_response(found: Iterable[Evidence], state: SortedState) -> pb.ListEvidenceResponse:
+    """Return one piece for each convicted key; what was executed stands for what was found here.
+
+    Args:
+        found: What this node found, or was shown, and checked.
+        state: The newest state.
+    """
+    listed = {each.public_key: _evidence_message(each, each.encode()) for each in found}
+    for conviction in convictions(state):
+        evidence = decode_evidence(conviction.content)
+        message = _evidence_message(evidence, conviction.content)
+        message.disqualified_height = conviction.height
+        listed[evidence.public_key] = message
+    return pb.ListEvidenceResponse(evidence=[listed[key] for key in sorted(listed)])
+
+
+def _evidence_message(evidence: Evidence, content: bytes) -> pb.Evidence:
+    return pb.Evidence(witness=evidence.witness, public_key=evidence.public_key, content=content)

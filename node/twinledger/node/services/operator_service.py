@@ -4,11 +4,12 @@ import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from importlib.metadata import version
-from typing import Final
+from typing import ClassVar, Final
 
 from twinledger.consensus import NodeId, Role
 from twinledger.consortium.governed import agreed_nodes
 from twinledger.consortium.members import load_consortium
+from twinledger.node.calls.methods import FIELDS, Audience, rpc
 from twinledger.node.certifying import warnings as heads_warnings
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.listening.connections import ConnectionWatch
@@ -35,6 +36,8 @@ _ROLES: Final = {
 class OperatorService:
     """The implementation; every method serves the rpc of its name."""
 
+    DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["OperatorService"]
+
     resources: Resources
     replica: Replica
     pool: Pool
@@ -42,9 +45,10 @@ class OperatorService:
     monitors: Monitors
     connections: ConnectionWatch
     heads: Heads
-    backing_up: BackupSender
+    backups: BackupSender
     started_s: float
 
+    @rpc(Audience.STAFF, FIELDS)
     async def get_status(self, _: pb.GetStatusRequest) -> pb.GetStatusResponse:
         """Return the node's state."""
         core = self.replica.core
@@ -76,6 +80,7 @@ class OperatorService:
         self._add_heads(response)
         return response
 
+    @rpc(Audience.OWN_OPERATORS, FIELDS)
     async def transfer_leadership(
         self, request: pb.TransferLeadershipRequest
     ) -> pb.TransferLeadershipResponse:
@@ -90,6 +95,7 @@ class OperatorService:
             leader_id=core.leader or "", term=core.term, callers=callers
         )
 
+    @rpc(Audience.OWN_OPERATORS, FIELDS)
     async def drain(self, request: pb.DrainRequest) -> pb.DrainResponse:
         """Take no more writes, or take them again."""
         if request.undo:
@@ -98,6 +104,7 @@ class OperatorService:
             self.monitors.duties.drain()
         return pb.DrainResponse(waits_for=self.monitors.duties.waits_for())
 
+    @rpc(Audience.OWN_OPERATORS, FIELDS)
     async def shut_out(self, request: pb.ShutOutRequest) -> pb.ShutOutResponse:
         """Shut a member out, or hear it again."""
         if request.undo:
@@ -109,9 +116,10 @@ class OperatorService:
             warnings=self.monitors.shutting_out.warnings(),
         )
 
+    @rpc(Audience.OWN_OPERATORS, FIELDS)
     def backup(self, request: pb.BackupRequest) -> AsyncIterator[pb.BackupResponse]:
         """Send the chain in parts."""
-        return self.backing_up.parts(request)
+        return self.backups.parts(request)
 
     def _add_heads(self, response: pb.GetStatusResponse) -> None:
         keeper, certificate = self.heads.keeper, self.heads.certificate

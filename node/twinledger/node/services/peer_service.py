@@ -19,7 +19,7 @@ from concurrent.futures import Executor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final, ParamSpec, TypeVar
+from typing import ClassVar, Final, ParamSpec, TypeVar
 
 import google.protobuf.message
 
@@ -37,12 +37,12 @@ from twinledger.consensus import (
 from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.node.calls.closing import Closable
-from twinledger.node.calls.gate import Gate
-from twinledger.node.calls.intake import Sender
+from twinledger.node.calls.intake import Closable, Gate, Sender
+from twinledger.node.calls.methods import FIELDS, FRAME_BYTES, LISTS, Audience, rpc
 from twinledger.node.calls.readers import Readers, serialized, take_at_most
 from twinledger.node.calls.shares import Shares
 from twinledger.node.certifying.heads import Heads
+from twinledger.node.ordering.proposer import FORWARD_BYTES
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers import consensus_wire
@@ -51,6 +51,11 @@ from twinledger.node.resources import Resources
 from twinledger.node.services.peer_proofs import PeerProofs
 from twinledger.node.services.rendering import error_message
 from twinledger.v1 import peer_service_pb2 as pb
+
+FORWARDED: Final = FORWARD_BYTES + FRAME_BYTES
+"""The size of a request with the transactions that a follower forwards in one call."""
+ENTRIES: Final = consensus_wire.ENTRY_BYTES_MAX + FRAME_BYTES
+"""The size of a request with the largest possible log entry, or many."""
 
 FETCHES_MAX: Final = 2
 """Snapshots being sent to one node, which may not have noticed yet that one broke off."""
@@ -113,6 +118,8 @@ class PeerService:
     The certificate is None only where nothing is encrypted.
     """
 
+    DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["PeerService"]
+
     resources: Resources
     replica: Replica
     submission: Submission
@@ -147,6 +154,7 @@ class PeerService:
         """Close streams as soon as their nodes may not have them any more."""
         self.resources.records.listen(self._close_revoked)
 
+    @rpc(Audience.NODES, ENTRIES)
     async def exchange(
         self, requests: AsyncIterator[pb.ExchangeRequest], certificate: bytes | None
     ) -> AsyncIterator[pb.ExchangeResponse]:
@@ -190,6 +198,7 @@ class PeerService:
         if node in self.replica.transport.peers:
             self.replica.transport.peers[node].note_fault("it wants more than its share")
 
+    @rpc(Audience.NODES, FORWARDED)
     async def forward_transactions(
         self, request: pb.ForwardTransactionsRequest, certificate: bytes | None
     ) -> pb.ForwardTransactionsResponse:
@@ -212,6 +221,7 @@ class PeerService:
             ]
         )
 
+    @rpc(Audience.NODES, FIELDS)
     async def fetch_snapshot(
         self, request: pb.FetchSnapshotRequest, certificate: bytes | None
     ) -> AsyncIterator[pb.FetchSnapshotResponse]:
@@ -229,6 +239,7 @@ class PeerService:
                 chunk = await asyncio.to_thread(files.served_chunk, number)
                 yield pb.FetchSnapshotResponse(chunk=chunk)
 
+    @rpc(Audience.NODES, FIELDS)
     async def get_certificates(
         self, request: pb.GetCertificatesRequest, certificate: bytes | None
     ) -> bytes:
@@ -236,6 +247,7 @@ class PeerService:
         node = self._recognize(request.hello, certificate)
         return await self._read_for(node, self.proofs.certificates, request.after_size)
 
+    @rpc(Audience.NODES, FIELDS)
     async def get_consistency(
         self, request: pb.GetConsistencyRequest, certificate: bytes | None
     ) -> bytes:
@@ -243,6 +255,7 @@ class PeerService:
         node, first = self._recognize(request.hello, certificate), request.first_size
         return await self._read_for(node, self.proofs.consistency, first, request.second_size)
 
+    @rpc(Audience.NODES, FIELDS)
     async def get_executed(
         self, request: pb.GetExecutedRequest, certificate: bytes | None
     ) -> bytes:
@@ -250,6 +263,7 @@ class PeerService:
         node = self._recognize(request.hello, certificate)
         return await self._read_for(node, self.proofs.executed, request.height, request.size)
 
+    @rpc(Audience.NODES, LISTS)
     async def get_state(self, request: pb.GetStateRequest, certificate: bytes | None) -> bytes:
         """Return values of the state after a block, with their proofs."""
         node = self._recognize(request.hello, certificate)

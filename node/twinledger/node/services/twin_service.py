@@ -4,26 +4,36 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from math import inf
-from typing import Any, Final, NamedTuple
+from typing import Any, ClassVar, Final, NamedTuple, cast
 
+from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.methods import (
+    FIELDS,
+    LISTS,
+    Audience,
+    page_size,
+    rpc,
+)
 from twinledger.node.calls.readers import Readers, serialized
 from twinledger.node.ordering.feed import Feed
-from twinledger.node.services.access_answers import explained, policy_of
-from twinledger.node.services.paging import page_size
 from twinledger.node.services.rendering import twin_message
-from twinledger.node.services.tracing import traced
 from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
 from twinledger.node.services.visibility import Sight
 from twinledger.node.services.watchers import Watcher, Watchers
+from twinledger.queries.trace import Direction, trace
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
-from twinledger.twins.reading import properties, relationships
+from twinledger.twins.access import Access, Ground
+from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
+from twinledger.twins.reading import load_twin, properties, relationships
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import TWINS
+from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
 _MAX_WATCHED: Final = 100
@@ -34,6 +44,19 @@ _BLOCKS_AT_ONCE: Final = 16
 """Blocks looked at for a watcher in one turn of its caller at the threads."""
 _CURSOR_EVERY_S: Final = 10.0
 """How long a watcher hears nothing at most while blocks come that have nothing for it."""
+_GROUNDS: Final = {
+    Ground.OWNER_ADMIN: pb.GROUND_OWNER_ADMIN,
+    Ground.READS_ALL: pb.GROUND_READS_ALL,
+    Ground.RULE: pb.GROUND_RULE,
+    Ground.DEFAULT: pb.GROUND_DEFAULT,
+    Ground.CLOSED: pb.GROUND_CLOSED,
+}
+_DEFAULT_DEPTH: Final = 10
+_DEFAULT_TWINS: Final = 10_000
+_DIRECTIONS: Final = {
+    pb.DIRECTION_DOWNSTREAM: Direction.DOWNSTREAM,
+    pb.DIRECTION_UPSTREAM: Direction.UPSTREAM,
+}
 
 
 class _Place(NamedTuple):
@@ -47,6 +70,8 @@ class _Place(NamedTuple):
 class TwinService:
     """The implementation; every method serves the rpc of its name."""
 
+    DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["TwinService"]
+
     chain: ChainStore
     updates: Updates
     feed: Feed[Any]
@@ -54,6 +79,7 @@ class TwinService:
     readers: Readers
     cursor_every_s: float = _CURSOR_EVERY_S
 
+    @rpc(Audience.PER_CALLER, FIELDS)
     async def get_twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         """Return one twin with its properties and relationships."""
         await self.feed.reached(request.min_height)
@@ -65,6 +91,7 @@ class TwinService:
             twin = _seen(sight, sight.load(names.twin_id(request.twin_id)))
             return serialized(pb.GetTwinResponse(twin=twin, height=state.applied_height or 0))
 
+    @rpc(Audience.PER_CALLER, FIELDS)
     def list_twins(self, request: pb.ListTwinsRequest, caller: Caller) -> pb.ListTwinsResponse:
         """Return a page of twins."""
         size = page_size(request.page_size)
@@ -77,6 +104,7 @@ class TwinService:
                 height=state.applied_height or 0,
             )
 
+    @rpc(Audience.PER_CALLER, FIELDS)
     def get_history(self, request: pb.GetHistoryRequest, caller: Caller) -> pb.GetHistoryResponse:
         """Return a page of a twin's updates."""
         size = page_size(request.page_size)
@@ -90,10 +118,12 @@ class TwinService:
                 height=state.applied_height or 0,
             )
 
+    @rpc(Audience.PER_CALLER, LISTS)
     def trace(self, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
         """Return what lies up or down the relationships."""
-        return traced(self.chain, request, caller)
+        return _trace(self.chain, request, caller)
 
+    @rpc(Audience.PER_CALLER, LISTS)
     async def watch(self, request: pb.WatchRequest, caller: Caller) -> AsyncIterator[bytes]:
         """Return every update from a cursor on."""
         if len(request.twin_ids) > _MAX_WATCHED:
@@ -152,17 +182,19 @@ class TwinService:
                     parts.append(Sendable.of(readable).raw)
         return b"".join(parts)
 
+    @rpc(Audience.PER_CALLER, FIELDS)
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
         """Return a twin's policy."""
         with self.chain.snapshot() as state:
-            return policy_of(Sight.of(caller, state), request)
+            return _policy(Sight.of(caller, state), request)
 
+    @rpc(Audience.PER_CALLER, FIELDS)
     def explain_access(
         self, request: pb.ExplainAccessRequest, caller: Caller
     ) -> pb.ExplainAccessResponse:
         """Return which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
-            return explained(Sight.of(caller, state), request)
+            return _explain(Sight.of(caller, state), request)
 
     def _start(self, request: pb.WatchRequest) -> _Place:
         if not request.HasField("after"):
@@ -217,3 +249,153 @@ def _matches(twin: Twin, request: pb.ListTwinsRequest) -> bool:
         and (not request.model or twin.model == request.model)
         and not (request.only_active and twin.retired)
     )
+
+
+def _policy(sight: Sight, request: pb.GetAccessRequest) -> pb.GetAccessResponse:
+    """Return as much of a twin's policy as the caller may see."""
+    twin = sight.load(names.twin_id(request.twin_id))
+    policy = sight.access(twin).policy
+    rules = [
+        rule
+        for rule in policy.rules
+        if sight.sees_rule(twin.twin_id, rule.path, [rule.subject.text])
+    ]
+    sign_offs = [
+        each
+        for each in policy.sign_offs
+        if sight.sees_rule(twin.twin_id, each.path, [party.text for party in each.parties])
+    ]
+    return pb.GetAccessResponse(
+        owner=twin.owner,
+        rules=[_rule_message(rule) for rule in rules],
+        sign_offs=[_sign_off_message(each) for each in sign_offs],
+        partial=len(rules) < len(policy.rules) or len(sign_offs) < len(policy.sign_offs),
+        height=sight.state.applied_height or 0,
+    )
+
+
+def _explain(sight: Sight, request: pb.ExplainAccessRequest) -> pb.ExplainAccessResponse:
+    """Return what an identity may do at a path, and the rule that decides each.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND or ACCESS_DENIED.
+    """
+    twin = sight.load(names.twin_id(request.twin_id))
+    path = read_path(request.path, load_consortium(sight.state).limits.max_path_depth)
+    access = sight.access(twin)
+    who = _asked_about(sight, access, request.identity)
+    return pb.ExplainAccessResponse(
+        decisions=[_decision(access, who, permission, path) for permission in Permission],
+        height=sight.state.applied_height or 0,
+    )
+
+
+def _asked_about(sight: Sight, access: Access, identity: str) -> IdentityRecord:
+    if identity in ("", sight.who.identity):
+        return sight.who
+    may_ask = access.decide(sight.who, Permission.ADMINISTER, WHOLE_TWIN).allowed
+    if not (sight.whole or may_ask):
+        raise LedgerError(Code.ACCESS_DENIED, "it is for who administers the twin")
+    record = find_identity(sight.state, names.identity(identity))
+    if record is None:
+        raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)
+    return record
+
+
+def _decision(
+    access: Access, who: IdentityRecord, permission: Permission, path: str
+) -> pb.AccessDecision:
+    decision = access.decide(who, permission, path)
+    message = pb.AccessDecision(
+        permission=_number(permission),
+        allowed=decision.allowed and not who.revoked,
+        ground=_GROUNDS[decision.ground],
+        sign_offs=[_sign_off_message(each) for each in access.sign_offs(permission, path)],
+    )
+    if decision.rule is not None:
+        message.rule.CopyFrom(_rule_message(decision.rule))
+    return message
+
+
+def _rule_message(rule: Rule) -> access_pb2.AccessRule:
+    """Render a rule."""
+    return access_pb2.AccessRule(
+        path=rule.path,
+        subject=rule.subject.text,
+        effect=cast("Any", int(rule.effect)),
+        permissions=_numbers(rule.permissions),
+        expires_at_us=rule.expires_at_us,
+    )
+
+
+def _sign_off_message(sign_off: SignOff) -> access_pb2.SignOff:
+    """Render a sign-off."""
+    return access_pb2.SignOff(
+        path=sign_off.path,
+        permissions=_numbers(sign_off.permissions),
+        required=sign_off.required,
+        parties=[party.text for party in sign_off.parties],
+        expires_at_us=sign_off.expires_at_us,
+    )
+
+
+def _numbers(permissions: Permission) -> Any:
+    return [_number(permission) for permission in permissions]
+
+
+def _number(permission: Permission) -> Any:
+    return access_pb2.Permission.Value(f"PERMISSION_{permission.name}")
+
+
+def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
+    """Return what lies up or down the relationships of a twin.
+
+    Raises:
+        LedgerError: BAD_REQUEST, BAD_TWIN_ID, TWIN_NOT_FOUND.
+    """
+    direction = _DIRECTIONS.get(request.direction)
+    if direction is None:
+        raise LedgerError(Code.BAD_REQUEST, "direction is downstream or upstream")
+    with chain.snapshot() as state:
+        sight = Sight.of(caller, state)
+        start = sight.load(names.twin_id(request.twin_id))
+        try:
+            found = trace(
+                start.twin_id,
+                direction,
+                request.max_depth or _DEFAULT_DEPTH,
+                frozenset(request.names),
+                request.max_twins or _DEFAULT_TWINS,
+                lambda twin_id: _outgoing(sight, TwinId(twin_id)),
+                lambda twin_id: _incoming(sight, TwinId(twin_id)),
+            )
+        except ValueError as error:
+            raise LedgerError(Code.BAD_REQUEST, str(error)) from error
+        return pb.TraceResponse(
+            twins=[_traced_twin(state, twin_id, depth) for twin_id, depth in found.depths.items()],
+            relationships=[
+                pb.TracedRelationship(source_id=edge.source, name=edge.name, target_id=edge.target)
+                for edge in found.relationships
+            ],
+            truncated=found.truncated,
+            height=state.applied_height or 0,
+        )
+
+
+def _outgoing(sight: Sight, twin_id: TwinId) -> Iterable[tuple[str, str]]:
+    """The relationships the caller may read, to twins that show themselves to it."""
+    edges = sight.relationships(twin_id, relationships(sight.state, twin_id))
+    return ((edge.name, edge.target_id) for edge in edges if sight.knows(edge.target_id))
+
+
+def _incoming(sight: Sight, twin_id: TwinId) -> Iterable[tuple[str, str]]:
+    return (
+        (name, source)
+        for name, source in sight.state.incoming(twin_id)
+        if sight.relates(TwinId(source), name, twin_id) and sight.knows(TwinId(source))
+    )
+
+
+def _traced_twin(state: ChainReader, twin_id: str, depth: int) -> pb.TracedTwin:
+    twin = load_twin(state, TwinId(twin_id))
+    return pb.TracedTwin(twin_id=twin_id, model=twin.model, depth=depth)

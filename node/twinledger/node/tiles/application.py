@@ -19,13 +19,13 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import METADATA_KEY, TILES_METHOD, TOKEN_BYTES_MAX
 from twinledger.node.calls.authentication import Door
-from twinledger.node.calls.gate import Gate
-from twinledger.node.calls.methods import METHODS
+from twinledger.node.calls.intake import Gate
+from twinledger.node.calls.methods import Audience
 from twinledger.node.tiles.answers import Answer, Tiles
 
 MAX_REQUESTS: Final = 32
 """Answers being made at once; more are told when to come back."""
-_AUDIENCE: Final = METHODS["LedgerService.GetBlock"].audience
+_AUDIENCE: Final = Audience.LEDGER_READERS
 """The tree's entries are the headers of blocks: whoever may read those may read this."""
 _SCHEME: Final = "bearer "
 _HEADER_MAX: Final = len(_SCHEME) + 4 * (TOKEN_BYTES_MAX // 3 + 1)

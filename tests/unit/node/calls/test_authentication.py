@@ -50,7 +50,7 @@ class Town:
         self.leaves[record.key] = record.encode()
         return record
 
-    def enter(self, door: Door, audience: Audience = Audience.JUDGED) -> Caller:
+    def enter(self, door: Door, audience: Audience = Audience.PER_CALLER) -> Caller:
         key = signer(NAME).key
         token = make_token(key, NAME, bytes(32), "utility-1", METHOD, self.now_us)
         return door.enter(METHOD, audience, [(METADATA_KEY, token)])
@@ -92,7 +92,7 @@ def test_a_refusal_over_time_says_by_which_clock(town: Town):
     door, made_us = town.door(), town.now_us
     key = signer(NAME).key
     token = make_token(key, NAME, bytes(32), "utility-1", METHOD, made_us)
-    calling = METHOD, Audience.JUDGED, [(METADATA_KEY, token)]
+    calling = METHOD, Audience.PER_CALLER, [(METADATA_KEY, token)]
     town.now_us = made_us + 90_000_000
     assert refused(door.enter, *calling).code is Code.TIME_UNCERTAIN
     town.running_us = 10_000_000

@@ -4,10 +4,11 @@ import asyncio
 import threading
 import weakref
 from collections.abc import AsyncIterator, Callable
+from dataclasses import replace
 from functools import partial
 from itertools import accumulate
 from types import SimpleNamespace
-from typing import Any, NoReturn, cast
+from typing import Any, ClassVar, NoReturn, cast
 from urllib.parse import quote
 
 import pytest
@@ -20,9 +21,16 @@ from tests.unit.node.reading import new_readers
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.calls import handlers
-from twinledger.node.calls.handlers import Entrance, LetIn, abort, network_of, service_handler
+from twinledger.node.calls.handlers import (
+    Admission,
+    Entrance,
+    ExpectBytes,
+    abort,
+    network_of,
+    service_handler,
+)
 from twinledger.node.calls.intake import Intake, Sender
-from twinledger.node.calls.methods import FIELDS, Audience, Method
+from twinledger.node.calls.methods import FIELDS, Audience, Method, Service, rpc
 from twinledger.node.calls.readers import Readers
 from twinledger.storage.disk.failure import OutOfFiles
 
@@ -72,8 +80,10 @@ class Held:
 class Refusing:
     """Serves health by refusing it."""
 
+    DESCRIPTOR: ClassVar = HEALTH
     held: "weakref.ref[Held]"
 
+    @rpc(Audience.ANYBODY, FIELDS)
     async def check(self, _: object) -> NoReturn:
         held = Held()
         self.held = weakref.ref(held)
@@ -85,12 +95,15 @@ class Refusing:
 class Slow:
     """Serves health when it is told to."""
 
+    DESCRIPTOR: ClassVar = HEALTH
+
     def __init__(self, *, open_: bool = False) -> None:
         self.calls = 0
         self.go = asyncio.Event()
         if open_:
             self.go.set()
 
+    @rpc(Audience.ANYBODY, FIELDS)
     async def check(self, _: object) -> health_pb2.HealthCheckResponse:
         self.calls += 1
         await self.go.wait()
@@ -104,15 +117,23 @@ def port() -> Intake:
     return Intake(FIELDS, bytes_each=FIELDS, bytes_all=4 * FIELDS, parties=lambda: 1)
 
 
+def admission(
+    intake: Intake, expect_bytes: ExpectBytes | None = None, readers: Readers | None = None
+) -> Admission:
+    return Admission(
+        intake=intake, door=None, readers=readers, expect_bytes=expect_bytes, on_refusal=None
+    )
+
+
 async def check_health(
-    implementation: object,
+    implementation: Service,
     intake: Intake,
-    let_in: LetIn = lambda _peer, _count: None,
+    expect_bytes: ExpectBytes | None = None,
     readers: Readers | None = None,
     requests: AsyncIterator[bytes] | None = None,
 ) -> object:
     """Call a service as gRPC does, with the smallest request there is."""
-    handler = service_handler(HEALTH, implementation, intake, let_in, readers=readers)
+    handler = service_handler(implementation, admission(intake, expect_bytes, readers))
     details = SimpleNamespace(method=f"/{HEALTH.full_name}/Check", invocation_metadata=())
     method: Any = handler.service(cast("Any", details))
 
@@ -132,6 +153,9 @@ def test_nothing_of_a_refused_call_is_kept_by_whoever_keeps_how_it_ended() -> No
 class WithoutFiles:
     """Serves health by needing a file that cannot be opened."""
 
+    DESCRIPTOR: ClassVar = HEALTH
+
+    @rpc(Audience.ANYBODY, FIELDS)
     async def check(self, _: object) -> NoReturn:
         raise OutOfFiles("Could not read the store.")
 
@@ -187,8 +211,10 @@ async def test_what_came_of_a_message_that_took_too_long_is_no_flood(
 class Reading:
     """Serves health as services do that read: by plain functions."""
 
+    DESCRIPTOR: ClassVar = HEALTH
     thread: threading.Thread | None = None
 
+    @rpc(Audience.ANYBODY, FIELDS)
     def check(self, _: object) -> health_pb2.HealthCheckResponse:
         self.thread = threading.current_thread()
         return health_pb2.HealthCheckResponse(status=health_pb2.HealthCheckResponse.SERVING)
@@ -222,9 +248,9 @@ def test_an_answer_that_finds_no_room_is_no_refusal_of_what_it_is_about(
     submits: bool, code: Code
 ) -> None:
     """The transactions are on the ledger by then."""
-    unused = cast("Any", None)
-    method = Method(Audience.JUDGED, FIELDS, submits=submits)
-    entrance = Entrance("/", method, port(), unused, unused, None, None, None)
+    unused = cast("Any", object())
+    method = Method(Audience.PER_CALLER, FIELDS, submits=submits)
+    entrance = Entrance("/", method, replace(admission(port()), door=unused))
     sender, answer = Sender("a/device", "a", lambda: None), bytes(1 << 20)
     with refused(code):
         for _ in range(1000):
@@ -262,3 +288,35 @@ def test_an_error_of_any_length_stays_within_what_grpc_carries(detail: str) -> N
 def test_a_short_detail_is_told_whole() -> None:
     detail = "h\u00e9ight 7 of 5"
     assert detail in aborted(LedgerError(Code.HEIGHT_NOT_REACHED, detail)).message
+
+
+def health_with(**handlers_by_name: object) -> Any:
+    return type("Health", (), {"DESCRIPTOR": HEALTH, **handlers_by_name})()
+
+
+def declared(audience: Audience = Audience.ANYBODY, request_bytes: int = FIELDS) -> object:
+    return rpc(audience, request_bytes)(lambda _service, _request: None)
+
+
+@pytest.mark.parametrize(
+    ("changed", "reason"),
+    [
+        ({"watch": None}, "Health.Watch needs a handler `watch`"),
+        ({"watch": lambda _service, _request: None}, "declared with @rpc"),
+        ({"ping": declared()}, "no method for ping"),
+        ({"watch": declared(Audience.STAFF)}, "Watch is for admins, operators and auditors"),
+        ({"watch": declared(request_bytes=FIELDS + 1)}, "larger requests than its port"),
+    ],
+    ids=["no handler", "no audience", "not in the proto", "nobody checks tokens", "too large"],
+)
+def test_a_service_that_is_declared_wrongly_is_not_served(changed: Any, reason: str) -> None:
+    complete = dict.fromkeys(("check", "list", "watch"), declared())
+    service_handler(health_with(**complete), admission(port()))
+    with pytest.raises(LedgerError, match=reason):
+        service_handler(health_with(**complete | changed), admission(port()))
+
+
+def test_a_method_for_anybody_is_not_served_beside_those_that_take_tokens() -> None:
+    with_tokens = replace(admission(port()), door=cast("Any", object()))
+    with pytest.raises(LedgerError, match="is for anyone who connects"):
+        service_handler(Slow(), with_tokens)

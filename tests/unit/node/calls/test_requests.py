@@ -11,6 +11,7 @@ from grpc_reflection.v1alpha import reflection_pb2
 
 from tests.unit.ledger.refusals import only_refused, refused
 from tests.unit.node.callbacks import peer_callbacks
+from tests.unit.node.declared import DECLARED
 from tests.unit.node.peers.test_consensus_wire import ENDS, GENESIS, MESSAGES, c
 from twinledger.consensus import NodeId
 from twinledger.consensus.settings import Settings
@@ -42,6 +43,10 @@ METHODS = {
 }
 LENGTH, GROUP, GROUP_END = 2, 3, 4
 UNKNOWN_FIELD = 15
+
+
+def request_type(method: MethodDescriptor) -> RequestType:
+    return RequestType.of(method, DECLARED[f"{method.containing_service.name}.{method.name}"])
 
 
 def number(value: int) -> bytes:
@@ -89,7 +94,7 @@ def parts(message: Message) -> int:
 
 @pytest.mark.parametrize("method", METHODS.values(), ids=METHODS)
 def test_whatever_a_request_is_full_of_few_parts_are_parsed(method: MethodDescriptor) -> None:
-    requests = RequestType.of(method)
+    requests = request_type(method)
     for size in (UNCOUNTED_BYTES, requests.bytes_max):
         for raw in overfull(method.input_type, min(size, requests.bytes_max)):
             with only_refused(Code.TOO_LARGE, Code.MALFORMED):
@@ -110,7 +115,7 @@ def test_whatever_a_request_is_full_of_few_parts_are_parsed(method: MethodDescri
     ids=["a number without end", "a part beyond the end", "no wire type", "an endless length"],
 )
 def test_what_cannot_be_counted_is_not_parsed(garbage: bytes) -> None:
-    requests = RequestType.of(METHODS["LedgerService.SubmitBatch"])
+    requests = request_type(METHODS["LedgerService.SubmitBatch"])
     with refused(Code.MALFORMED):
         requests.parse(garbage * UNCOUNTED_BYTES)
 
@@ -120,10 +125,10 @@ def test_the_largest_transaction_and_the_longest_batch_are_taken(count: int) -> 
     raws = [bytes(RANGES["max_transaction_bytes"][1] // count)] * count
     for name in ("SubmitBatch", "SubmitStream"):
         request = ledger_service_pb2.SubmitBatchRequest(transactions=raws)
-        parsed = RequestType.of(METHODS[f"LedgerService.{name}"]).parse(request.SerializeToString())
+        parsed = request_type(METHODS[f"LedgerService.{name}"]).parse(request.SerializeToString())
         assert len(parsed.transactions) == count  # type: ignore[attr-defined]
     one = ledger_service_pb2.SubmitRequest(transaction=raws[0]).SerializeToString()
-    RequestType.of(METHODS["LedgerService.Submit"]).parse(one)
+    request_type(METHODS["LedgerService.Submit"]).parse(one)
 
 
 EXCHANGE = METHODS["PeerService.Exchange"]
@@ -152,7 +157,7 @@ def test_whatever_waits_for_a_peer_goes_in_messages_that_it_takes(queued: list[A
     while peer._queue:
         batch = peer_service_pb2.ConsensusBatch(messages=peer._take_batch())
         request = peer_service_pb2.ExchangeRequest(consensus=batch)
-        RequestType.of(EXCHANGE).parse(request.SerializeToString())
+        request_type(EXCHANGE).parse(request.SerializeToString())
         taken += len(batch.messages)
     assert taken == len(queued)
     assert peer._queued_bytes == 0
@@ -164,4 +169,4 @@ def test_as_many_cosignatures_as_may_wait_are_taken_at_once() -> None:
     )
     many = peer_service_pb2.CosignatureBatch(cosignatures=[one] * COSIGNATURES_MAX)
     request = peer_service_pb2.ExchangeRequest(cosignatures=many)
-    RequestType.of(EXCHANGE).parse(request.SerializeToString())
+    request_type(EXCHANGE).parse(request.SerializeToString())

@@ -8,7 +8,7 @@ from tests.unit.client.looped import looped, until
 from tests.unit.consortium.heads.world import Branch, name_of, signed, witnesses
 from tests.unit.node.certifying.heads_network import Network, node_id
 from tests.walks.virtual_time import virtual_time
-from twinledger.node.certifying import wire as heads_wire
+from twinledger.node.certifying.heads import encode_head
 from twinledger.v1.peer_service_pb2 import CosignatureBatch
 
 MANY, LIAR = 13, 12
@@ -63,7 +63,7 @@ def test_a_leader_that_passes_on_only_old_heads_keeps_no_new_one_from_being_cert
                 size = network.execute()
                 await asyncio.sleep(0.5)
                 old = network.honest[0].branch.head(told)
-                heads = [heads_wire.encode(signed(n, old, 1 << 31)) for n in range(1, MANY)]
+                heads = [encode_head(signed(n, old, 1 << 31)) for n in range(1, MANY)]
                 for node in network.nodes[1:]:
                     node.received(node_id(0), CosignatureBatch(cosignatures=heads))
             assert {each.certified_size for each in network.honest[1:]} == {size}
@@ -95,7 +95,7 @@ async def test_signatures_that_a_leader_invents_hold_up_nothing() -> None:
         network.lost = lambda sender, _: sender == 0
         size = network.execute()
         invented = [
-            heads_wire.encode(signed(number + 50, Branch("b").head(size), 1 << 40))
+            encode_head(signed(number + 50, Branch("b").head(size), 1 << 40))
             for number in range(MANY)
         ]
         for number, each in enumerate(invented):
@@ -115,7 +115,7 @@ async def test_who_signs_another_history_for_one_of_many_is_named_by_it() -> Non
         size = network.execute()
         await network.certified(size)
         network.lost = lambda _sender, _to: False
-        lie = heads_wire.encode(signed(LIAR, Branch(f"ab@{size - 1}").head(size)))
+        lie = encode_head(signed(LIAR, Branch(f"ab@{size - 1}").head(size)))
         network.nodes[5].received(node_id(LIAR), CosignatureBatch(cosignatures=[lie]))
         suspicions = network.honest[5].keeper.suspicions
         await until(lambda: bool(suspicions.evidence))

@@ -11,7 +11,8 @@ from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, cast
 
 import grpc
 import pytest
@@ -254,6 +255,28 @@ def test_a_node_that_stops_while_a_port_looks_for_its_sockets_leaves_none_open(m
 
     asyncio.run(run())
     assert [each.fileno() for each in found] == [-1]
+
+
+def test_a_port_closes_although_it_was_cancelled_while_it_stopped_an_old_server(monkeypatch):
+    async def run() -> None:
+        stopping, stopped = asyncio.Event(), asyncio.get_running_loop().create_future()
+
+        async def stop(_grace_s: float) -> None:
+            """Waits as gRPC's does after the grace: for one future that all calls share."""
+            stopping.set()
+            await stopped
+
+        monkeypatch.setattr(ports, "SERVERS_MAX", 2)
+        async with listening() as port:
+            port._servers.insert(0, cast("Any", SimpleNamespace(stop=stop)))
+            changing = asyncio.create_task(port.change(credential("maker-1")))
+            await stopping.wait()
+            changing.cancel()
+            await asyncio.wait([changing])
+            assert not stopped.cancelled()
+            stopped.set_result(None)
+
+    asyncio.run(run())
 
 
 @pytest.mark.parametrize("host", [HOST, "localhost", "0.0.0.0", "[::]"])

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.unit.node.declared import DECLARED
 from twinledger import consensus
-from twinledger.node.calls.methods import METHODS
 from twinledger.node.peers import consensus_wire
 from twinledger.v1.peer_service_pb2 import ConsensusBatch, ConsensusMessage, ExchangeRequest
 
@@ -76,7 +76,7 @@ def test_no_entry_is_taken_that_could_not_be_sent_on():
 
     largest = request(len(payload))
     consensus_wire.decode(largest.consensus.messages[0])
-    assert largest.ByteSize() <= METHODS["PeerService.Exchange"].request_bytes
+    assert largest.ByteSize() <= DECLARED["PeerService.Exchange"].request_bytes
     payload += b"\0"
     with pytest.raises(ValueError, match="an entry has at most"):
         consensus_wire.decode(request(len(payload)).consensus.messages[0])

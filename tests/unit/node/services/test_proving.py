@@ -127,7 +127,9 @@ class Ledger(Chain):
         assert record is not None
         heads = cast("Heads", SimpleNamespace(certificate=certificate or self.certificate))
         paths = ChangePaths(Book([], []), self.genesis.body, partial(find_endorsement, store))
-        return Proving(store, heads, paths).prove(message, Caller(door, record, Audience.JUDGED))
+        return Proving(store, heads, paths).prove(
+            message, Caller(door, record, Audience.PER_CALLER)
+        )
 
 
 @pytest.fixture(scope="module")
