@@ -662,7 +662,7 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
     yield patch.object(preparation, "MAX_INLINE", 1 << 30)
     yield patch.object(preparation, "MAX_INLINE_BYTES", 1 << 40)
     yield patch.object(creation, "free_ports", lambda count: list(range(10_000, 10_000 + count)))
-    yield patch.object(key_rotation, "look", network.look)
+    yield patch.object(key_rotation, "probe", network.probe)
     # A hundred times an hour each node and client would check and read the same bytes again.
     for module, name in (
         (nacl.bindings, "crypto_sign_open"),

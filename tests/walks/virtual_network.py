@@ -28,7 +28,7 @@ import grpc.aio
 from tests.walks.virtual_time import ON, Machine
 from twinledger.credentials import diagnosis
 from twinledger.credentials.certificates import host_names, to_der
-from twinledger.credentials.diagnosis import Seen
+from twinledger.credentials.diagnosis import Handshake
 from twinledger.node.listening import connections, ports
 
 DELAY_S: Final = 0.002
@@ -454,16 +454,16 @@ class Network:
             ]
         await _hang_up(calls)
 
-    def look(self, address: str, expected: Any, own: Any) -> Seen:
+    def probe(self, address: str, expected: Any, own: Any) -> Handshake:
         """Stand in for `diagnosis.look`."""
         server = self.listening.get(address)
         if server is None or server.credentials is None:
-            return Seen(answered=server is not None)
+            return Handshake(answered=server is not None)
         certificate = to_der(server.credentials.pairs[0][1])
         for _, each in server.credentials.pairs:
             if expected and to_der(each) in expected:
                 certificate = to_der(each)
-        return Seen(True, certificate)
+        return Handshake(True, certificate)
 
 
 def _dialled(target: str) -> str:
@@ -495,7 +495,7 @@ def virtual_network() -> Iterator[Network]:
         (grpc.aio, "server", server),
         (grpc, "ssl_channel_credentials", _channel_credentials),
         (grpc, "ssl_server_credentials", _server_credentials),
-        (diagnosis, "look", network.look),
+        (diagnosis, "probe", network.probe),
         # They look at the sockets that this process has open.
         (ports, "listening_sockets", lambda _: []),
         (connections.ConnectionWatch, "run", _for_ever),

@@ -33,18 +33,18 @@ from twinledger.ledger.errors import Code, LedgerError
 
 _NOT_BEFORE: Final = datetime(2020, 1, 1, tzinfo=UTC)
 _NOT_AFTER: Final = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
-"""RFC 5280, section 4.1.2.5: a certificate without a good end."""
+"""The date that means "no expiry" (RFC 5280, section 4.1.2.5)."""
 
 _HOST_NAME: Final = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,252}")
 
 
 @contextmanager
 def reading_certificate() -> Iterator[None]:
-    """Turn whatever the library raises over the bytes of a certificate into BAD_CERTIFICATE.
+    """Turns any exception that the library raises while parsing into BAD_CERTIFICATE.
 
-    Its exceptions have no common base: some are no ValueError (InvalidVersion, DuplicateExtension,
-    UnsupportedAlgorithm), and a panic of its Rust code is not even an Exception. The bytes come
-    from other members.
+    The bytes come from other members. The library's exceptions have no common base: some are no
+    ValueError (InvalidVersion, DuplicateExtension, UnsupportedAlgorithm), and a panic of its Rust
+    code is not even an Exception.
     """
     try:
         yield
@@ -57,55 +57,55 @@ def reading_certificate() -> Iterator[None]:
 
 
 def host_names(der: bytes) -> tuple[str, ...]:
-    """The DNS names that a certificate claims.
+    """Returns the DNS names in a certificate.
 
-    The first is the name to connect under, whatever the address is: it tells the node which of its
-    certificates is meant.
+    Callers connect under the first name, whatever the address is. It tells the node which of its
+    certificates to present.
 
     Raises:
-        LedgerError: BAD_CERTIFICATE when it has none, or is no certificate.
+        LedgerError: BAD_CERTIFICATE if it has no DNS name or cannot be parsed.
     """
     with reading_certificate():
         extensions = x509.load_der_x509_certificate(der).extensions
         names = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-        found = tuple(names.get_values_for_type(x509.DNSName))
-    if not found:
+        dns_names = tuple(names.get_values_for_type(x509.DNSName))
+    if not dns_names:
         raise LedgerError(Code.BAD_CERTIFICATE, "it has no DNS name")
-    if not all(_HOST_NAME.fullmatch(name) for name in found):
-        # TLS libraries refuse to ask for such a name, each in its own way.
+    if not all(_HOST_NAME.fullmatch(name) for name in dns_names):
+        # TLS libraries refuse to request such a name, each with a different error.
         raise LedgerError(Code.BAD_CERTIFICATE, "it has a DNS name that no host can have")
-    return found
+    return dns_names
 
 
 def fingerprint(der: bytes) -> str:
-    """How people tell certificates apart: the SHA-256 of the DER, hex."""
+    """Returns the SHA-256 of the DER in hex, by which people identify a certificate."""
     return hashlib.sha256(der).hexdigest()
 
 
 def to_pem(*certificates: bytes) -> bytes:
-    """Certificates (DER) as gRPC takes them."""
+    """Converts certificates from DER to the PEM that gRPC expects."""
     return "".join(ssl.DER_cert_to_PEM_cert(der) for der in certificates).encode()
 
 
 def to_der(pem: bytes) -> bytes:
-    """The first certificate of PEM text that a library wrote, DER."""
+    """Returns the first certificate in library-generated PEM text, as DER."""
     text = pem.decode("ascii")
     return ssl.PEM_cert_to_DER_cert(text[: text.index(ssl.PEM_FOOTER) + len(ssl.PEM_FOOTER)])
 
 
 def host_name(node_id: str) -> str:
-    """The name that every certificate of a node has: its id's, so that no address matters."""
+    """Returns the DNS name in all certificates of a node; it does not depend on its address."""
     return f"{node_id}.twinledger"
 
 
 def generate_key() -> bytes:
-    """A new ECDSA P-256 private key, PEM (PKCS #8)."""
+    """Returns a new ECDSA P-256 private key as PEM (PKCS #8)."""
     key = ec.generate_private_key(ec.SECP256R1())
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
 def self_signed(node_id: str, key: bytes) -> bytes:
-    """A certificate, DER, for a node and its private key (PEM).
+    """Returns a self-signed certificate (DER) for a node and its private key (PEM).
 
     Raises:
         LedgerError: BAD_CERTIFICATE when the key is no ECDSA P-256 key.
@@ -118,7 +118,7 @@ def self_signed(node_id: str, key: bytes) -> bytes:
 def _builder(
     node_id: str, key: ec.EllipticCurvePublicKey, serial_number: int
 ) -> x509.CertificateBuilder:
-    """Return a certificate that only lacks its signature; nothing else differs between any two."""
+    """Returns the unsigned certificate; any two differ only in these arguments."""
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, node_id)])
     only_signing = {"digital_signature": True} | dict.fromkeys(_OTHER_USES, False)
     return (
@@ -142,13 +142,14 @@ _OTHER_USES: Final = (
 
 
 def check(der: bytes, node_id: str) -> None:
-    """Refuses a certificate that `self_signed` would not make for this node.
+    """Checks that a certificate has exactly the form that `self_signed` makes for this node.
 
-    gRPC has a TLS library of its own, which cannot read some certificates that are fine here, and
-    then trusts none of those that stand behind it either. Of the form below it reads every one.
+    gRPC has its own TLS library. It cannot parse some certificates that are valid here, and then
+    also ignores all that follow in the list of trusted ones. It can parse every certificate of our
+    form.
 
     Raises:
-        LedgerError: BAD_CERTIFICATE, saying what is wrong with it.
+        LedgerError: BAD_CERTIFICATE, with the reason.
     """
     certificate, key = _read(der), public_key(der)
     with reading_certificate():
@@ -166,7 +167,7 @@ def check(der: bytes, node_id: str) -> None:
 
 
 def check_pair(der: bytes, key: bytes) -> None:
-    """Refuses a certificate and a private key (PEM) that do not belong together.
+    """Checks that a certificate and a private key (PEM) belong together.
 
     Raises:
         LedgerError: BAD_CERTIFICATE.
@@ -180,10 +181,10 @@ def check_pair(der: bytes, key: bytes) -> None:
 
 
 def _names(node_id: str, key: ec.EllipticCurvePublicKey) -> list[x509.GeneralName]:
-    """A name that no other certificate of this node has, then the one that all have.
+    """Returns a name unique to this key, then the name that all of the node's certificates share.
 
-    A node with two certificates shows the one whose name it is asked for: whoever knows only the
-    older still finds it.
+    A node with two certificates presents the one whose name the caller requests, so a caller that
+    knows only the older one can still connect.
     """
     point = key.public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
     label = hashlib.sha256(point).hexdigest()[:16]
@@ -197,10 +198,10 @@ def _read(der: bytes) -> x509.Certificate:
 
 
 def public_key(der: bytes) -> ec.EllipticCurvePublicKey:
-    """The key of a node's certificate.
+    """Returns the public key of a node's certificate.
 
     Raises:
-        LedgerError: BAD_CERTIFICATE when it has none that nodes use.
+        LedgerError: BAD_CERTIFICATE if it is not ECDSA P-256.
     """
     certificate = _read(der)
     with reading_certificate():
@@ -211,10 +212,10 @@ def public_key(der: bytes) -> ec.EllipticCurvePublicKey:
 
 
 def private_key(key: bytes) -> ec.EllipticCurvePrivateKey:
-    """A private key (PEM).
+    """Parses a private key (PEM).
 
     Raises:
-        LedgerError: BAD_CERTIFICATE when it is none that nodes use.
+        LedgerError: BAD_CERTIFICATE if it is not ECDSA P-256.
     """
     try:
         private = load_pem_private_key(key, None)

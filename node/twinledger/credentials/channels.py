@@ -1,4 +1,4 @@
-"""Opens gRPC channels. Nothing else in the SDK does: here it is decided whom a channel trusts."""
+"""Opens all gRPC channels of the SDK, and so decides which certificate a channel trusts."""
 
 from dataclasses import dataclass
 from urllib.parse import quote
@@ -9,26 +9,27 @@ import grpc.aio
 from twinledger.credentials.certificates import host_names, to_pem
 
 ANSWER_BYTES_MAX = 64 * 1024 * 1024
-"""A block with its receipts, a proof, or a long trace; gRPC's own 4 MiB would refuse them. What a
-client may send is for the node to say."""
+"""The largest response: a block with its receipts, a proof or a long trace exceeds gRPC's
+default of 4 MiB. The node sets the limit for requests."""
 
 KEEPALIVE_MS = 20_000
 KEEPALIVE_TIMEOUT_MS = 10_000
 
 CONNECT_MS = 5_000
-"""TCP, TLS and HTTP/2 take three round trips, and more when a packet is lost: a second is too short
-from 300 ms on. Of a machine without power nothing comes back, and each new try knocks again."""
+"""The timeout of one connection attempt. TCP, TLS and HTTP/2 take three round trips, more if a
+packet is lost, so one second is too short from a round trip of 300 ms on. A machine without
+power never answers, so only a new attempt can reach it again."""
 
 _OPTIONS = (
     ("grpc.max_receive_message_length", ANSWER_BYTES_MAX),
-    # A node that lost power sends no FIN: only a ping tells that a quiet stream is dead.
+    # A node that lost power sends no FIN: only a ping reveals that an idle stream is dead.
     ("grpc.keepalive_time_ms", KEEPALIVE_MS),
     ("grpc.keepalive_timeout_ms", KEEPALIVE_TIMEOUT_MS),
     ("grpc.http2.max_pings_without_data", 0),
     # A killed node is back within a second or two; gRPC's backoff would ignore it for minutes.
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 1_000),
-    # Not a pause: how long a connection may take to come up.
+    # Despite its name, this option is the timeout of a connection attempt.
     ("grpc.min_reconnect_backoff_ms", CONNECT_MS),
     # The SDK retries by itself, at another node; a hidden second layer would only add delay.
     ("grpc.enable_retries", 0),
@@ -40,7 +41,7 @@ _OPTIONS = (
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Credential:
-    """What this side shows: a certificate (DER) and its private key (PEM)."""
+    """This side's TLS credential: a certificate (DER) and its private key (PEM)."""
 
     certificate: bytes
     key: bytes
@@ -49,27 +50,27 @@ class Credential:
 def open_channel(
     address: str, certificate: bytes | None, own: Credential | None = None
 ) -> grpc.aio.Channel:
-    """A channel to the node at `address` (host:port); it connects on its first call.
+    """Returns a channel to the node at `address` (host:port), which connects on its first call.
 
-    `certificate` (DER) is the only one that is trusted there; None, which only a consortium on one
-    machine may use, means plaintext.
+    The channel trusts only `certificate` (DER). None means plaintext, which only a consortium on
+    one machine may use.
 
     Raises:
         LedgerError: BAD_CERTIFICATE.
     """
-    # Without the scheme gRPC takes a host that is called "unix" or "ipv4" for one.
+    # Without a scheme, gRPC mistakes a host called "unix" or "ipv4" for one.
     target = f"dns:///{quote(address, safe=':')}"
     if certificate is None:
         return grpc.aio.insecure_channel(target, options=_OPTIONS)
     name = ("grpc.ssl_target_name_override", host_names(certificate)[0])
-    shown = (own.key, to_pem(own.certificate)) if own else (None, None)
-    # Never without a root: gRPC would then trust every public authority.
-    credentials = grpc.ssl_channel_credentials(to_pem(certificate), *shown)
+    presented = (own.key, to_pem(own.certificate)) if own else (None, None)
+    # Always pass a root certificate: without one gRPC trusts every public authority.
+    credentials = grpc.ssl_channel_credentials(to_pem(certificate), *presented)
     return grpc.aio.secure_channel(target, credentials, options=(*_OPTIONS, name))
 
 
 async def is_connected(channel: grpc.aio.Channel) -> bool:
-    """Connects if need be, and returns whether that worked, without a call."""
+    """Connects if necessary, without making a call, and returns whether that succeeded."""
     state = channel.get_state(try_to_connect=True)
     while state in (grpc.ChannelConnectivity.IDLE, grpc.ChannelConnectivity.CONNECTING):
         await channel.wait_for_state_change(state)

@@ -1,4 +1,4 @@
-"""An identity and its private key; `credentials.key_files` keeps them in files."""
+"""An identity with its private key, which `credentials.key_files` stores in a file."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,11 +20,11 @@ from twinledger.ledger.keys import MessageSigner, SigningKey
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Who signs.
+    """A named key that signs transactions for a member.
 
     Attributes:
         name: The full name, member/name.
-        key: What signs: a private key, or something that keeps one.
+        key: The signer: a private key, or an object that holds one elsewhere.
     """
 
     name: str
@@ -37,17 +37,17 @@ class Identity:
 
     @property
     def public_key(self) -> bytes:
-        """The 32 bytes that the ledger registers."""
+        """The 32-byte public key that the ledger registers."""
         return self.key.public_key
 
     @property
     def key_proof(self) -> bytes:
-        """The key's own signature under this name: the ledger registers no admin without it."""
+        """The key's signature over this name, which the ledger requires to register an admin."""
         return prove_key(self.key, self.name)
 
     @classmethod
     def generate(cls, name: str) -> "Identity":
-        """A new key for `name` (member/name).
+        """Returns an identity with a new key for `name` (member/name).
 
         Raises:
             LedgerError: BAD_IDENTITY.
@@ -77,15 +77,15 @@ class Identity:
             raise unusable(path, str(error)) from error
 
     def save(self, path: str | Path, passphrase: bytes | None = None) -> None:
-        """Writes a key file that only its owner can read; never over another file.
+        """Writes a key file that only its owner can read; never overwrites a file.
 
         Args:
             path: The file.
-            passphrase: Seals the private key; None leaves it open.
+            passphrase: Seals (encrypts) the private key; None leaves it unencrypted.
 
         Raises:
-            LedgerError: CONFIG_INVALID when the file exists or cannot be written, or when the key
-                is kept elsewhere and cannot be written down.
+            LedgerError: CONFIG_INVALID if the file exists or cannot be written, or if the key is
+                held elsewhere and cannot be exported.
         """
         path = Path(path)
         if not isinstance(self.key, SigningKey):

@@ -1,8 +1,8 @@
-"""Private keys in files: readable by their owner alone, checked when read, never overwritten.
+"""Private keys in files: readable only by their owner, checked when read, never overwritten.
 
-A file that others can read is refused: a key that may have been copied proves nothing. What stands
-in a file is told by `ledger.key_file`. The passphrase of a sealed one comes from the environment
-(or, with the command line, from a prompt), never from an argument: everybody can read arguments.
+A file that others can read is refused, because a key that may have been copied proves nothing.
+`ledger.key_file` defines the format. The passphrase of a sealed (encrypted) key comes from the
+environment or a prompt, never from a command-line argument, which every user can read.
 """
 
 import os
@@ -26,7 +26,7 @@ AskPassphrase: TypeAlias = Callable[[Path], bytes]
 
 
 def passphrase_of_environment(path: Path) -> bytes:
-    """The passphrase: in TWINLEDGER_PASSPHRASE, or in the file of TWINLEDGER_PASSPHRASE_FILE.
+    """Returns TWINLEDGER_PASSPHRASE, or the content of the file TWINLEDGER_PASSPHRASE_FILE.
 
     Raises:
         LedgerError: KEY_LOCKED when neither is set, or the file is empty; KEY_EXPOSED or
@@ -37,7 +37,7 @@ def passphrase_of_environment(path: Path) -> bytes:
     if name := os.environ.get(FILE_VARIABLE):
         if text := _read_private(Path(name)).rstrip("\r\n"):
             return text.encode()
-        # Whoever seals with nothing believes that the key is sealed.
+        # With an empty passphrase the user would wrongly believe that the key is protected.
         raise LedgerError(Code.KEY_LOCKED, f"{path}: {name} holds no passphrase")
     raise LedgerError(Code.KEY_LOCKED, str(path))
 
@@ -45,7 +45,7 @@ def passphrase_of_environment(path: Path) -> bytes:
 def read_key(
     path: Path, purpose: Purpose, ask: AskPassphrase = passphrase_of_environment
 ) -> StoredKey:
-    """Reads a key with its private half.
+    """Reads a key including its private part, and unseals it if necessary.
 
     Raises:
         LedgerError: KEY_EXPOSED, KEY_LOCKED; CONFIG_INVALID, naming the file and what is wrong.
@@ -57,12 +57,12 @@ def read_key(
     try:
         return stored.opened(passphrase)
     except LedgerError as error:
-        # A command may open several files: the passphrase fits one and not the other.
+        # Name the file: a command may open several, and the passphrase may fit only some.
         raise LedgerError(error.code, f"{path}: {error.detail}") from error
 
 
 def read_public(path: Path, purpose: Purpose) -> StoredKey:
-    """Reads a key as its file has it: a sealed one stays sealed.
+    """Reads a key file without unsealing it.
 
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming the file and what is wrong.
@@ -81,7 +81,7 @@ def read_public(path: Path, purpose: Purpose) -> StoredKey:
 def read_signing_key(
     path: Path, purpose: Purpose, ask: AskPassphrase = passphrase_of_environment
 ) -> tuple[str, SigningKey]:
-    """Reads an Ed25519 key: whose it is, and the key.
+    """Reads an Ed25519 key; returns its owner's name and the key.
 
     Raises:
         LedgerError: KEY_EXPOSED, KEY_LOCKED; CONFIG_INVALID, naming the file and what is wrong.
@@ -97,7 +97,7 @@ def read_signing_key(
 
 
 def stored_signing_key(purpose: Purpose, name: str, key: SigningKey) -> StoredKey:
-    """An Ed25519 key as a file keeps it."""
+    """Returns an Ed25519 key in the form that is written to a file."""
     return StoredKey(purpose, name, key.public_key, key.seed)
 
 
@@ -118,7 +118,7 @@ def write_key(path: Path, key: StoredKey, passphrase: bytes | None = None) -> No
 
 
 def unusable(path: Path, why: str) -> LedgerError:
-    """The refusal of a key file."""
+    """Returns the CONFIG_INVALID error for a key file that cannot be used."""
     return LedgerError(Code.CONFIG_INVALID, f"key file {path}: {why.rstrip('.')}")
 
 
@@ -145,7 +145,7 @@ class AskOnce:
         self._answer: bytes | None = None
 
     def __call__(self, path: Path) -> bytes:
-        """The passphrase."""
+        """Returns the passphrase."""
         if self._answer is None:
             self._answer = self._ask(path)
         return self._answer

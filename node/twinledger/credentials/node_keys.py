@@ -1,9 +1,9 @@
 """A node's own private keys, in one folder.
 
 witness.key        cosigns heads, and nothing else
-log.key            signs the log's own line under the heads that this node serves
-transport.key      proves this node to those it talks to; its public half is its certificate
-NAME.ID.key        made later to replace one of these
+log.key            adds the log's own signature to the heads that this node serves
+transport.key      authenticates this node in TLS; its public part is its certificate
+NAME.ID.key        a later replacement for one of these
 """
 
 from collections.abc import Container, Iterable
@@ -35,12 +35,12 @@ LOG: Final = "log.key"
 TRANSPORT: Final = "transport.key"
 _PURPOSES: Final = {WITNESS: Purpose.WITNESS, LOG: Purpose.LOG}
 CERTIFICATE_VALIDITY_US: Final = 730 * 86_400_000_000
-"""How long a certificate counts unless somebody chooses otherwise: two years."""
+"""The default validity of a transport certificate: two years."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeKeys:
-    """What a node signs with, and what it can show to those it talks to."""
+    """A node's signing keys, and the TLS credentials that it can present."""
 
     witness: MessageSigner
     log: MessageSigner
@@ -48,15 +48,15 @@ class NodeKeys:
 
     @classmethod
     def create(cls, folder: Path, name: str, passphrase: bytes | None = None) -> "NodeKeys":
-        """Makes the keys of a node and writes them down.
+        """Creates a node's keys and writes them to files.
 
         Args:
-            folder: Where to; none of the files may be there.
+            folder: The key folder; none of the files may exist.
             name: Member/node id.
-            passphrase: Seals the private keys; None leaves them open.
+            passphrase: Seals the private keys; None leaves them unencrypted.
 
         Raises:
-            LedgerError: CONFIG_INVALID when a file exists or cannot be written.
+            LedgerError: CONFIG_INVALID if a file exists or cannot be written.
         """
         witness, log = SigningKey.generate(), SigningKey.generate()
         transport = _new_transport(name)
@@ -73,31 +73,31 @@ class NodeKeys:
     def load(
         cls, folder: Path, record: Node, ask: AskPassphrase = passphrase_of_environment
     ) -> "NodeKeys":
-        """Reads the keys of a node's record; the passphrase is asked for at most once.
+        """Reads the keys that a node's record names; asks for the passphrase at most once.
 
-        A key that was made to replace another is taken also before this node's ledger has it in
-        its record: it may be behind, and the key of that record gone.
+        A replacement key is accepted even if the record does not name it yet: this node's ledger
+        may be behind, and the recorded key already deleted.
 
         Raises:
-            LedgerError: KEY_EXPOSED, KEY_LOCKED; KEY_MISMATCH; CONFIG_INVALID, naming file and
-                fault; BAD_CERTIFICATE.
+            LedgerError: KEY_EXPOSED, KEY_LOCKED, KEY_MISMATCH, BAD_CERTIFICATE; CONFIG_INVALID,
+                naming the file and the fault.
         """
         once = AskOnce(ask)
-        made = _made_later(folder, record.node_id)
+        replacements = _replacement_files(folder, record.node_id)
         files = {
-            name: _file_of(folder, name, key) or made.get(name, folder / name)
+            name: _file_of(folder, name, key) or replacements.get(name, folder / name)
             for name, key in ((WITNESS, record.witness_key), (LOG, record.log_key))
         }
         _, witness = read_signing_key(files[WITNESS], Purpose.WITNESS, once)
         _, log = read_signing_key(files[LOG], Purpose.LOG, once)
         keys = cls(witness, log, read_transports(folder, once))
-        keys.check(record, made_later=made.keys())
+        keys.check(record, made_later=replacements.keys())
         return keys
 
     def record(
         self, node_id: NodeId, peer_address: str, client_address: str, *, valid_until_us: int
     ) -> Node:
-        """The record of a voting node with these keys; its certificate counts until then."""
+        """Returns the record of a voting node with these keys."""
         return Node(
             node_id=node_id,
             peer_address=peer_address,
@@ -109,15 +109,15 @@ class NodeKeys:
         )
 
     def check(self, record: Node, *, made_later: Container[str] = ()) -> None:
-        """Refuses, with KEY_MISMATCH, keys that are not those of the node's record.
+        """Raises KEY_MISMATCH unless these are the keys that the node's record names.
 
-        Those of `made_later` (WITNESS, LOG, TRANSPORT) may be ahead of it.
+        The keys in `made_later` (WITNESS, LOG, TRANSPORT) may be newer than the record.
         """
         held = {each.certificate for each in self.transports}
         _check(record, self.witness.public_key, self.log.public_key, held, made_later)
 
     def replaced_by(self, folder: Path, record: Node) -> bool:
-        """Whether the record names another witness or log key, and the folder has it.
+        """Returns whether the record names another witness or log key that the folder holds.
 
         Raises:
             LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
@@ -126,13 +126,13 @@ class NodeKeys:
         return not self.are_of(record) and all(_file_of(folder, *each) for each in wanted.items())
 
     def are_of(self, record: Node | None) -> bool:
-        """Whether a record names the witness and the log key that are in use."""
+        """Returns whether a record names the witness key and the log key that are in use."""
         used = (self.witness.public_key, self.log.public_key)
         return record is not None and (record.witness_key, record.log_key) == used
 
 
 def check_public_keys(folder: Path, record: Node) -> None:
-    """The same as `NodeKeys.check` without opening what is sealed.
+    """Checks the folder's keys like `NodeKeys.check`, but without unsealing them.
 
     Raises:
         LedgerError: KEY_MISMATCH; KEY_EXPOSED; CONFIG_INVALID, naming file and fault;
@@ -146,7 +146,7 @@ def check_public_keys(folder: Path, record: Node) -> None:
 
 
 def public_transports(folder: Path) -> list[bytes]:
-    """The certificates (DER) of a node's folder, without opening what is sealed.
+    """Returns the certificates (DER) in a node's key folder, without unsealing the keys.
 
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
@@ -155,24 +155,24 @@ def public_transports(folder: Path) -> list[bytes]:
 
 
 def add_transport(folder: Path, name: str, passphrase: bytes | None = None) -> bytes:
-    """Makes another transport key for a node; returns its certificate (DER).
+    """Creates another transport key for a node and returns its certificate (DER).
 
     Args:
         folder: The node's keys.
         name: Member/node id.
-        passphrase: Seals the private key; None leaves it open.
+        passphrase: Seals the private key; None leaves it unencrypted.
 
     Raises:
         LedgerError: CONFIG_INVALID when it cannot be written.
     """
-    made = _new_transport(name)
-    file = folder / f"transport.{fingerprint(made.certificate)[:16]}.key"
-    write_key(file, _stored(name, made), passphrase)
-    return made.certificate
+    credential = _new_transport(name)
+    file = folder / f"transport.{fingerprint(credential.certificate)[:16]}.key"
+    write_key(file, _stored(name, credential), passphrase)
+    return credential.certificate
 
 
 def public_keys(folder: Path, name: str) -> list[bytes]:
-    """The public keys of the files that stand for WITNESS or LOG, the first one's first.
+    """Returns the public keys of all WITNESS or all LOG files, the original first.
 
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
@@ -183,47 +183,47 @@ def public_keys(folder: Path, name: str) -> list[bytes]:
 def add_signing_key(
     folder: Path, name: str, owner: str, passphrase: bytes | None = None
 ) -> SigningKey:
-    """Makes another witness or log key for a node.
+    """Creates and returns another witness or log key for a node.
 
     Args:
         folder: The node's keys.
         name: WITNESS or LOG.
         owner: Member/node id.
-        passphrase: Seals the private key; None leaves it open.
+        passphrase: Seals the private key; None leaves it unencrypted.
 
     Raises:
         LedgerError: CONFIG_INVALID when it cannot be written.
     """
-    made = SigningKey.generate()
-    file = folder / f"{Path(name).stem}.{made.public_key.hex()[:16]}.key"
-    write_key(file, stored_signing_key(_PURPOSES[name], owner, made), passphrase)
-    return made
+    key = SigningKey.generate()
+    file = folder / f"{Path(name).stem}.{key.public_key.hex()[:16]}.key"
+    write_key(file, stored_signing_key(_PURPOSES[name], owner, key), passphrase)
+    return key
 
 
 def forget_signing_keys(folder: Path, name: str, keep: Iterable[bytes]) -> None:
-    """Deletes the files of all other witness or log keys."""
-    kept = set(keep)
+    """Deletes all witness or log key files except those with a public key in `keep`."""
+    retained = set(keep)
     for path in _signing_files(folder, name):
-        if read_public(path, _PURPOSES[name]).public_key not in kept:
+        if read_public(path, _PURPOSES[name]).public_key not in retained:
             path.unlink()
 
 
 def newest_log_key(folder: Path, ask: AskPassphrase) -> MessageSigner:
-    """The log key that was made last.
+    """Returns the most recently created log key.
 
     Raises:
         LedgerError: KEY_EXPOSED, KEY_LOCKED; CONFIG_INVALID, naming file and fault.
     """
-    _, key = read_signing_key(_newest_made(folder, LOG) or folder / LOG, Purpose.LOG, ask)
+    _, key = read_signing_key(_newest_replacement(folder, LOG) or folder / LOG, Purpose.LOG, ask)
     return key
 
 
 def _signing_files(folder: Path, name: str) -> list[Path]:
     stem = Path(name).stem
-    made = [path for path in folder.glob(f"{stem}.*.key") if path.name != name]
-    made.sort(key=lambda path: path.stat().st_mtime_ns)
-    first = folder / name
-    return [first, *made] if first.exists() or not made else made
+    replacements = [path for path in folder.glob(f"{stem}.*.key") if path.name != name]
+    replacements.sort(key=lambda path: path.stat().st_mtime_ns)
+    original = folder / name
+    return [original, *replacements] if original.exists() or not replacements else replacements
 
 
 def _file_of(folder: Path, name: str, public_key: bytes) -> Path | None:
@@ -233,36 +233,36 @@ def _file_of(folder: Path, name: str, public_key: bytes) -> Path | None:
     return None
 
 
-def _newest_made(folder: Path, name: str) -> Path | None:
-    """The file that was made last to replace the first one; None when none was."""
+def _newest_replacement(folder: Path, name: str) -> Path | None:
+    """Returns the newest file that replaces the original key, or None if there is none."""
     newest = _signing_files(folder, name)[-1]
     return newest if newest.name != name else None
 
 
-def _made_later(folder: Path, node_id: NodeId) -> dict[str, Path]:
-    """A file that was made for this node in the place of WITNESS, LOG, TRANSPORT, where one was."""
-    newest = {name: _newest_made(folder, name) for name in _PURPOSES}
+def _replacement_files(folder: Path, node_id: NodeId) -> dict[str, Path]:
+    """Returns this node's replacement file for each of WITNESS, LOG and TRANSPORT that has one."""
+    newest = {name: _newest_replacement(folder, name) for name in _PURPOSES}
     newest[TRANSPORT] = next((p for p in transport_files(folder) if p.name != TRANSPORT), None)
     purposes = {**_PURPOSES, TRANSPORT: Purpose.TRANSPORT}
     return {
         name: path
         for name, path in newest.items()
-        # Another node's keys in this folder are a mistake, whenever they were made.
+        # Another node's keys in this folder are a mistake, however new they are.
         if path is not None and read_public(path, purposes[name]).name.endswith(f"/{node_id}")
     }
 
 
 def forget_transports(folder: Path, keep: Iterable[bytes]) -> list[Path]:
-    """Deletes the transport keys of all other certificates (DER); returns their files."""
-    kept = set(keep)
-    gone = [
+    """Deletes the transport keys whose certificate (DER) is not in `keep`; returns their files."""
+    retained = set(keep)
+    obsolete = [
         path
         for path in transport_files(folder)
-        if read_public(path, Purpose.TRANSPORT).public_key not in kept
+        if read_public(path, Purpose.TRANSPORT).public_key not in retained
     ]
-    for path in gone:
+    for path in obsolete:
         path.unlink()
-    return gone
+    return obsolete
 
 
 def _new_transport(name: str) -> Credential:
@@ -275,27 +275,27 @@ def _stored(name: str, transport: Credential) -> StoredKey:
 
 
 def transport_files(folder: Path) -> list[Path]:
-    """The files of a node's transport keys, at least one."""
-    # Without any, the first is what is missed.
+    """Returns the paths of a node's transport keys, at least one."""
+    # If there is none, return the original's path, so that the error names that file.
     return sorted(folder.glob("transport*.key")) or [folder / TRANSPORT]
 
 
 def read_transports(folder: Path, ask: AskPassphrase) -> tuple[Credential, ...]:
     """Returns all transport keys in a node's folder, each with its certificate."""
-    found = [read_key(path, Purpose.TRANSPORT, ask) for path in transport_files(folder)]
-    for each in found:
+    keys = [read_key(path, Purpose.TRANSPORT, ask) for path in transport_files(folder)]
+    for each in keys:
         check_pair(each.public_key, each.private_key)
-    return tuple(Credential(each.public_key, each.private_key) for each in found)
+    return tuple(Credential(each.public_key, each.private_key) for each in keys)
 
 
 def _check(
     record: Node, witness: bytes, log: bytes, held: set[bytes], made_later: Container[str] = ()
 ) -> None:
-    found = {
+    matches = {
         WITNESS: witness == record.witness_key,
         LOG: log == record.log_key,
         TRANSPORT: not held.isdisjoint(each.der for each in record.certificates),
     }
-    wrong = [file for file, fits in found.items() if not fits and file not in made_later]
+    wrong = [file for file, fits in matches.items() if not fits and file not in made_later]
     if wrong:
         raise LedgerError(Code.KEY_MISMATCH, f"{', '.join(wrong)} of {record.node_id}")

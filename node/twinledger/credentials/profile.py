@@ -1,7 +1,7 @@
-"""A profile: which consortium is meant, and the nodes of it that a client trusts.
+"""A profile: a TOML file that names a consortium and the nodes of it that a client trusts.
 
-A TOML file. `devnet up` and `consortium profile` write it, and whoever hands it on hands on trust:
-it is the only thing that tells a node of the consortium from any other server.
+`devnet up` and `consortium profile` write it. It must come from a trusted source, because nothing
+else distinguishes the consortium's nodes from any other server.
 """
 
 import base64
@@ -29,9 +29,9 @@ class TrustedNode:
 
     Attributes:
         node_id: Its id.
-        client_address: Where clients reach it, host:port.
-        peer_address: Where other nodes reach it, host:port.
-        certificates: What it may show, DER, the newest last.
+        client_address: Its address for clients, host:port.
+        peer_address: Its address for other nodes, host:port.
+        certificates: The certificates (DER) that it may present, the newest last.
     """
 
     node_id: str
@@ -48,15 +48,16 @@ class TrustedNode:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """What a client trusts.
+    """The chain and the nodes that a client trusts.
 
     Attributes:
-        chain_id: The chain that is meant, 32 bytes.
+        chain_id: The chain's id, 32 bytes.
         nodes: The nodes, in the order they are tried.
-        height: The ledger had these records at this height.
-        insecure: Whether nothing is encrypted and nobody checked: a devnet on one machine.
-        key: The file of the key that signs, if the profile names one.
-        first_node: The id of the node that clients begin with; empty for the nearest.
+        height: The height at which the ledger had these node records.
+        insecure: Whether connections are plaintext and unauthenticated: for a devnet on one
+            machine.
+        key: The signing key's file, if the profile names one.
+        first_node: The id of the node that clients connect to first; empty for the nearest.
     """
 
     chain_id: bytes
@@ -83,24 +84,24 @@ class Profile:
 
     @classmethod
     def of_genesis(cls, genesis: Genesis, *, insecure: bool = False) -> "Profile":
-        """The nodes that a genesis file names: whom to trust before anything has happened."""
+        """Returns the profile of the founding nodes that a genesis file names."""
         nodes = tuple(TrustedNode.of(record) for _, record in genesis.nodes)
         return cls(genesis.chain_id, nodes, insecure=insecure)
 
     def save(self, path: str | Path) -> None:
-        """Writes the file; one that is there is replaced as a whole.
+        """Writes the profile, atomically replacing an existing file.
 
         Raises:
             LedgerError: CONFIG_INVALID when it cannot be written.
         """
         folder = Path(path).resolve().parent
         inside = self.key is not None and self.key.is_relative_to(folder)
-        # A key beside the file is found there wherever both are moved to.
-        kept = replace(self, key=self.key.relative_to(folder)) if inside and self.key else self
-        replace_file(Path(path), kept.to_toml().encode())
+        # A relative path still works after the profile and the key have been moved together.
+        portable = replace(self, key=self.key.relative_to(folder)) if inside and self.key else self
+        replace_file(Path(path), portable.to_toml().encode())
 
     def to_toml(self) -> str:
-        """The file's text."""
+        """Returns the text of the profile's file."""
         top: dict[str, object] = {"chain_id": self.chain_id.hex(), "height": self.height}
         if self.insecure:
             top["insecure"] = True
@@ -120,11 +121,11 @@ class Profile:
         return "\n".join(tables)
 
     def with_nodes(self, nodes: Iterable[TrustedNode], height: int) -> "Profile":
-        """The profile with the records of a later height; one of an earlier height changes nothing.
+        """Returns the profile with the node records of a later height; ignores an earlier height.
 
-        The only way by which trust moves on. Whoever calls it answers for the records: a client
-        takes them from what a certified head commits to, never from what a node merely says. Whose
-        profile it is chose their order: it stays, and new ones come behind.
+        This is the only way in which a profile's trust changes, and the caller is responsible for
+        the records: a client takes them from a certified head, never from a node's unproven answer.
+        The user's order of the nodes is preserved, and new nodes are appended.
         """
         if height < self.height:
             return self
@@ -136,17 +137,17 @@ class Profile:
     def with_certificates(
         self, node_id: str, certificates: Iterable[bytes], height: int
     ) -> "Profile":
-        """The profile after a block at `height` gave one node these certificates (DER)."""
-        shown = tuple(certificates)
+        """Returns the profile after the block at `height` gave a node these certificates (DER)."""
+        recorded = tuple(certificates)
         nodes = (
-            replace(node, certificates=shown) if node.node_id == node_id else node
+            replace(node, certificates=recorded) if node.node_id == node_id else node
             for node in self.nodes
         )
         return self.with_nodes(nodes, height)
 
 
 def _lines(table: dict[str, object]) -> str:
-    # Strings, whole numbers, true and lists of strings are written alike in JSON and TOML.
+    # Strings, integers, booleans and lists of strings have the same syntax in JSON and TOML.
     return "".join(f"{key} = {json.dumps(value)}\n" for key, value in table.items())
 
 
@@ -163,33 +164,33 @@ def _read(content: dict[str, Any], folder: Path) -> Profile:
         raise ValueError("key is the name of a file")
     if not isinstance(nodes, list) or not nodes:
         raise ValueError("nodes is a list of at least one")
-    found = tuple(_node(node, f"nodes[{i}]", insecure) for i, node in enumerate(nodes))
+    trusted = tuple(_node(node, f"nodes[{i}]", insecure) for i, node in enumerate(nodes))
     first = content.get("first_node", "")
-    ids = [node.node_id for node in found]
+    ids = [node.node_id for node in trusted]
     if first != "" and first not in ids:
         raise ValueError(f"first_node is {first!r}, not one of the ids {', '.join(ids)}")
-    return Profile(chain_id, found, height, insecure, folder / key if key else None, first)
+    return Profile(chain_id, trusted, height, insecure, folder / key if key else None, first)
 
 
-def _node(content: Any, where: str, insecure: bool) -> TrustedNode:
+def _node(content: Any, location: str, insecure: bool) -> TrustedNode:
     if not isinstance(content, dict):
-        raise ValueError(f"{where} is a table")  # noqa: TRY004 - a fault of the file
-    _only(content, _NODE, f"{where}.")
+        raise ValueError(f"{location} is a table")  # noqa: TRY004 - a fault of the file
+    _only(content, _NODE, f"{location}.")
     texts = [content.get(key) for key in ("id", "client_address", "peer_address")]
     if not all(isinstance(text, str) and text for text in texts):
-        raise ValueError(f"{where} needs id, client_address and peer_address")
+        raise ValueError(f"{location} needs id, client_address and peer_address")
     certificates = content.get("certificates", [])
     if not isinstance(certificates, list) or (not certificates and not insecure):
-        raise ValueError(f"{where}.certificates is a list of at least one")
-    found = tuple(_der(each, f"{where}.certificates") for each in certificates)
+        raise ValueError(f"{location}.certificates is a list of at least one")
+    decoded = tuple(_der(each, f"{location}.certificates") for each in certificates)
     node_id, client_address, peer_address = map(str, texts)
-    return TrustedNode(node_id, client_address, peer_address, found)
+    return TrustedNode(node_id, client_address, peer_address, decoded)
 
 
-def _only(content: dict[str, Any], known: frozenset[str], where: str) -> None:
-    unknown = sorted(content.keys() - known)
+def _only(content: dict[str, Any], allowed: frozenset[str], location: str) -> None:
+    unknown = sorted(content.keys() - allowed)
     if unknown:
-        raise ValueError(f"unknown key {where}{unknown[0]}")
+        raise ValueError(f"unknown key {location}{unknown[0]}")
 
 
 def _hex(value: Any) -> bytes:
@@ -198,8 +199,8 @@ def _hex(value: Any) -> bytes:
     raise ValueError("chain_id is 64 hex digits")
 
 
-def _der(value: Any, where: str) -> bytes:
+def _der(value: Any, location: str) -> bytes:
     try:
         return base64.b64decode(value, validate=True)
     except (TypeError, binascii.Error) as error:
-        raise ValueError(f"{where} is base64: {error}") from error
+        raise ValueError(f"{location} is base64: {error}") from error

@@ -1,12 +1,12 @@
-"""A local consortium of real processes, for trying, for tests and for demonstrations.
+"""A local consortium of real processes, for experiments, tests and demonstrations.
 
-What it is for: making a folder with members, keys, a genesis file and nodes; starting those nodes
-as processes of the operating system; killing, restarting and stopping them; saying how they are.
-What it never does: reach into a node (it uses what any operator has: files, signals and the
-services), believe a process id without proof, or listen beyond 127.0.0.1. It is no way to run a
-consortium of several machines, and it needs Linux (/proc).
+It creates a folder with members, keys, a genesis file and nodes; starts, kills, restarts and stops
+the nodes as operating system processes; and reports their status.
 
-Read in this order: ``layout`` (what lies where), ``creation`` (how it comes into being),
-``process`` (one node's process), ``status`` (how the nodes are), ``control`` (up, kill, restart,
-down).
+It uses only what any operator has: files, signals and the services. It never trusts a process id
+alone and never listens beyond 127.0.0.1. It cannot run a consortium on several machines, and it
+needs Linux (/proc).
+
+Read in this order: ``layout`` (the folder's files), ``creation`` (making the folder), ``process``
+(one node's process), ``status`` (asking the nodes), ``control`` (up, kill, restart, down).
 """

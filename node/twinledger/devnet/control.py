@@ -1,4 +1,4 @@
-"""Brings a devnet's nodes up, down, and to a sudden end."""
+"""Starts, stops, kills and restarts a devnet's nodes, and keeps its profile up to date."""
 
 import asyncio
 import time
@@ -18,17 +18,17 @@ from twinledger.storage.folder.data_folder import DataFolder
 _REFRESH_SECONDS: Final = 5.0
 
 LEADER: Final = "leader"
-"""Stands for the node that leads now, wherever a node's name is asked for."""
+"""The name of the current leader, accepted wherever a node's name is expected."""
 
 READY_SECONDS: Final = 60.0
 STOP_SECONDS: Final = 15.0
 _POLL_SECONDS: Final = 0.2
-"""Between two looks; each costs every node a connection while it starts."""
+"""The pause between status polls; each poll costs every starting node a connection."""
 
 
 @dataclass(frozen=True, slots=True)
 class DownReport:
-    """Which nodes were stopped, and which of them had to be killed because they would not."""
+    """The nodes that were stopped, and those of them that ignored SIGTERM and were killed."""
 
     stopped: tuple[str, ...]
     killed: tuple[str, ...]
@@ -41,23 +41,25 @@ class Devnet:
     layout: Layout
 
     def process(self, node: NodeEntry) -> NodeProcess:
-        """The process of a node."""
+        """Returns the process of a node."""
         return NodeProcess(self.layout.node_folder(node))
 
     async def up(self, ready_seconds: float = READY_SECONDS) -> list[NodeView]:
         """Starts every node that is down; returns when all answer and follow one leader.
 
         Raises:
-            LedgerError: a node stopped (its own code) or did not answer in time; the message names
-                it and ends with the end of its log.
+            LedgerError: a node stopped (with the node's error code) or did not answer in time. The
+                message names the node and quotes the end of its log.
         """
         started_us = time.time_ns() // 1000
         for node in self.layout.nodes:
             if self.process(node).pid is None:
                 self.process(node).start()
-        return await self._until(_follow_one, self.layout.nodes, ready_seconds, started_us)
+        return await self._wait_until(
+            _all_follow_one_leader, self.layout.nodes, ready_seconds, started_us
+        )
 
-    async def _until(
+    async def _wait_until(
         self,
         ready: Callable[[Sequence[NodeView]], bool],
         nodes: Sequence[NodeEntry],
@@ -80,13 +82,13 @@ class Devnet:
 
     def _stopped(self, node: NodeEntry, since_us: int) -> LedgerError:
         process = self.process(node)
-        said = f"{node.name} stopped; its log {process.log} ends: {process.log_tail().strip()}"
+        detail = f"{node.name} stopped; its log {process.log} ends: {process.log_tail().strip()}"
         last = DataFolder.last_exit(process.folder / "data")
         code = Code.INTERNAL
         if last is not None and last.time_us >= since_us:
             with suppress(ValueError):
                 code = Code(last.code)
-        return LedgerError(code, said)
+        return LedgerError(code, detail)
 
     def _not_ready(self, views: Sequence[NodeView], seconds: float) -> LedgerError:
         for view in views:
@@ -100,7 +102,7 @@ class Devnet:
         return LedgerError(Code.NO_LEADER, f"all nodes answer, none led within {seconds:g} s")
 
     async def resolve(self, name: str) -> NodeEntry:
-        """The node of this name, or the one that leads.
+        """Returns the node with this name, or the current leader for `leader`.
 
         Raises:
             LedgerError: NO_SUCH_NODE, or NO_LEADER.
@@ -134,16 +136,17 @@ class Devnet:
         process.end(time.monotonic() + STOP_SECONDS)
         started_us = time.time_ns() // 1000
         process.start()
-        # No leader is waited for: too few nodes may be up, and then this one is to be started too.
-        await self._until(_answer, [node], ready_seconds, started_us)
+        # Do not wait for a leader: a restart must also work while too few nodes are up to elect
+        # one.
+        await self._wait_until(_all_answer, [node], ready_seconds, started_us)
         return node
 
     async def drain(self, node: NodeEntry, ready_seconds: float = READY_SECONDS) -> None:
-        """Has a node that runs end what it began, until it is safe to stop.
+        """Asks a running node to finish its pending work, and waits until it is safe to stop.
 
         Raises:
-            LedgerError: NOT_DRAINED, and then it takes writes again; CONNECTION_LOST when it does
-                not answer.
+            LedgerError: NOT_DRAINED, after which the node accepts writes again; CONNECTION_LOST if
+                it does not answer.
         """
         admin = self.layout.identity(f"{node.member}/{DEFAULT_IDENTITY}")
         async with connect(
@@ -153,19 +156,19 @@ class Devnet:
             timeout_seconds=ready_seconds,
             discover=False,
         ) as ledger:
-            asked = ledger.node(node.client_address)
+            operated = ledger.node(node.client_address)
             try:
-                await asked.drain()
+                await operated.drain()
             except LedgerError:
                 with suppress(LedgerError):
-                    await asked.take_writes()
+                    await operated.take_writes()
                 raise
 
     async def rolling_restart(self, ready_seconds: float = READY_SECONDS) -> None:
-        """Starts every node again, one after the other; each is drained before it is stopped.
+        """Drains and restarts every node, one after the other.
 
-        No client's call fails meanwhile, and writes go on. Stops at
-        the first node that cannot be drained or does not come back.
+        Writes continue meanwhile and no client call fails. Stops at the first node that cannot be
+        drained or does not come back.
 
         Raises:
             LedgerError: as `drain` and `restart` do.
@@ -176,7 +179,7 @@ class Devnet:
             await self.restart(node.name, ready_seconds)
 
     def down(self, stop_seconds: float = STOP_SECONDS) -> DownReport:
-        """Stops every node that runs: asks all at once, and kills those that stay too long."""
+        """Sends SIGTERM to all running nodes at once, and kills those that do not stop in time."""
         running = [node for node in self.layout.nodes if self.process(node).pid is not None]
         for node in running:
             self.process(node).ask_to_stop()
@@ -185,32 +188,29 @@ class Devnet:
         return DownReport(tuple(node.name for node in running), tuple(killed))
 
 
-def _answer(views: Sequence[NodeView]) -> bool:
+def _all_answer(views: Sequence[NodeView]) -> bool:
     return all(view.status is not None for view in views)
 
 
-def _follow_one(views: Sequence[NodeView]) -> bool:
+def _all_follow_one_leader(views: Sequence[NodeView]) -> bool:
     return agreed_leader(views) is not None
 
 
 async def refresh_profile(layout: Layout) -> bool:
-    """Writes profile.toml anew when a certified head commits to other nodes than it names.
+    """Rewrites profile.toml if a certified head names other nodes; returns whether it did.
 
-    As every client of a devnet does for itself; here it is kept. While no quorum of the members
-    signs, and where nothing is encrypted, it stays as it is.
-
-    Returns:
-        Whether it was written.
+    Every client of a devnet follows such changes in memory; this saves them. The file does not
+    change while no quorum of the members signs, nor on a devnet without encryption.
 
     Raises:
         LedgerError: as `connect` does.
     """
-    before = layout.profile
+    previous = layout.profile
     async with connect(
-        profile=before, identity=layout.identity(), timeout_seconds=_REFRESH_SECONDS
+        profile=previous, identity=layout.identity(), timeout_seconds=_REFRESH_SECONDS
     ) as ledger:
-        now = ledger.profile
-    if now is None or now.nodes == before.nodes:
+        current = ledger.profile
+    if current is None or current.nodes == previous.nodes:
         return False
-    now.save(profile_path(layout.path))
+    current.save(profile_path(layout.path))
     return True

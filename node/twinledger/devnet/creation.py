@@ -46,20 +46,20 @@ _MEMBERS: Final = (
     "auditor",
 )
 
-# Below the range from which Linux takes the ports of outgoing connections: a port from that range
-# could be taken by any client while its node is down, and the node could not come back.
+# Below Linux's range of ephemeral ports. Any outgoing connection could take a port in that range
+# while its node is down, and the node could not restart.
 _PORTS: Final = range(10_000, 32_000)
 
 PORTS_VARIABLE: Final = "TWINLEDGER_DEVNET_PORTS"
-"""Names other ports, FIRST-LAST: whoever makes devnets side by side keeps them apart by it."""
+"""The variable for another port range, FIRST-LAST, which keeps concurrent devnets apart."""
 
 _PORTS_END: Final = 1 << 16
 
-_given: Final[set[int]] = set()
-"""Ports that this process gave away: a node that is down must find its own free when it is back."""
+_assigned: Final[set[int]] = set()
+"""The ports that this process has assigned; they stay reserved while their node is down."""
 
 Settings: TypeAlias = Mapping[str, Mapping[str, bool | int | float | str]]
-"""Sections and keys of node.toml beside [node] and [listen]."""
+"""Sections and keys of node.toml in addition to [node] and [listen]."""
 
 
 def create(
@@ -70,12 +70,12 @@ def create(
     settings: Settings | None = None,
     insecure: bool = False,
 ) -> Layout:
-    """Makes a devnet of `node_count` members with one node each, and starts nothing.
+    """Creates a devnet of `node_count` members with one node each, and starts nothing.
 
-    With `insecure` nothing that its nodes and clients say is encrypted.
+    With `insecure` its nodes and clients use plaintext.
 
     Raises:
-        LedgerError: CONFIG_INVALID when the folder is in use, or for a silly number of nodes.
+        LedgerError: CONFIG_INVALID if the folder is in use or `node_count` is out of range.
     """
     path = Path(path).resolve()
     if not 1 <= node_count <= NODES_MAX:
@@ -92,7 +92,8 @@ def create(
     for node in nodes:
         _make_node(path, node, genesis.raw, settings)
     profile = Profile.of_genesis(genesis, insecure=insecure)
-    # All are equally near. Who begins where the last one wrote reads what that one has written.
+    # All nodes are equally near. If all clients start at the same one, each reads the writes of the
+    # previous one.
     replace(profile, first_node=profile.nodes[0].node_id).save(profile_path(path))
     layout = Layout(path, genesis.chain_id, nodes)
     layout.save()
@@ -114,7 +115,7 @@ def _member_names(count: int) -> list[str]:
 
 
 def _genesis(path: Path, name: str, nodes: tuple[NodeEntry, ...]) -> Genesis:
-    """Makes every member's keys, and the genesis file that all of their admins signed."""
+    """Creates every member's keys and returns the genesis file, signed by all admins."""
     now_us = time.time_ns() // 1000
     admins = [Identity.generate(f"{node.member}/{DEFAULT_IDENTITY}") for node in nodes]
     members = [_member(path, node, admin) for node, admin in zip(nodes, admins, strict=True)]
@@ -150,7 +151,7 @@ def _make_node(path: Path, node: NodeEntry, raw: bytes, settings: Settings) -> N
 
 
 def toml_of(sections: Settings) -> str:
-    """The text of a settings file; numbers and plain ASCII text need no more than JSON's form."""
+    """Returns a settings file's text; for numbers and ASCII text, JSON syntax is valid TOML."""
     return "\n".join(
         f"[{section}]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in keys.items())
         for section, keys in sections.items()
@@ -158,38 +159,38 @@ def toml_of(sections: Settings) -> str:
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports nothing listens on now, in random order so that two devnets seldom want the same.
+    """Returns unused ports in random order, so that two devnets rarely choose the same.
 
     Raises:
         LedgerError: CONFIG_INVALID when the variable names no ports, ADDRESS_IN_USE.
     """
     ports = _allowed_ports()
-    found: list[int] = []
+    chosen: list[int] = []
     for port in random.sample(ports, len(ports)):
-        if len(found) == count:
+        if len(chosen) == count:
             break
-        if port not in _given and _is_free(port):
-            found.append(port)
-    if len(found) < count:
+        if port not in _assigned and _is_free(port):
+            chosen.append(port)
+    if len(chosen) < count:
         raise LedgerError(Code.ADDRESS_IN_USE, f"fewer than {count} ports are free on {HOST}")
-    _given.update(found)
-    return found
+    _assigned.update(chosen)
+    return chosen
 
 
 def _allowed_ports() -> range:
-    named = os.environ.get(PORTS_VARIABLE)
-    if named is None:
+    text = os.environ.get(PORTS_VARIABLE)
+    if text is None:
         return _PORTS
-    first, _, last = named.partition("-")
+    first, _, last = text.partition("-")
     if not (first.isdecimal() and last.isdecimal() and 0 < int(first) <= int(last) < _PORTS_END):
-        said = f"{PORTS_VARIABLE}={named}: it takes two ports, as in 10000-10999"
-        raise LedgerError(Code.CONFIG_INVALID, said)
+        detail = f"{PORTS_VARIABLE}={text}: it takes two ports, as in 10000-10999"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
     return range(int(first), int(last) + 1)
 
 
 def _is_free(port: int) -> bool:
     with socket.socket() as probe:
-        # As a server binds: a port in TIME_WAIT counts as free.
+        # Bind as a server does, so that a port in TIME_WAIT counts as free.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind((HOST, port))

@@ -1,14 +1,14 @@
-"""What lies where in a devnet's folder.
+"""The files in a devnet's folder.
 
-devnet.json            which nodes there are; written last, it makes the folder valid
-genesis.json           the chain's first bytes
-profile.toml           what its clients trust: its nodes and their certificates
+devnet.json            the list of nodes; written last, it marks the folder as complete
+genesis.json           the genesis file
+profile.toml           the clients' profile: the nodes and their certificates
 keys/MEMBER.NAME.key   one key file for each identity made here
 nodes/NODE/node.toml   the node's settings
-nodes/NODE/keys/       what it signs with
-nodes/NODE/data/       what it stores
-nodes/NODE/node.log    what it says
-nodes/NODE/node.pid    its process, while it runs
+nodes/NODE/keys/       its private keys
+nodes/NODE/data/       its data folder
+nodes/NODE/node.log    its log
+nodes/NODE/node.pid    its process id, while it runs
 """
 
 import json
@@ -30,7 +30,7 @@ DEFAULT_IDENTITY: Final = "admin"
 
 @dataclass(frozen=True, slots=True)
 class NodeEntry:
-    """One node, as devnet.json has it."""
+    """One node's entry in devnet.json."""
 
     name: str
     member: str
@@ -59,7 +59,7 @@ class Layout:
 
     @property
     def profile(self) -> Profile:
-        """What clients trust, as `devnet up`, `status` and `restart` last kept it."""
+        """The clients' profile, as `devnet up`, `status` or `restart` last saved it."""
         return Profile.load(profile_path(self.path))
 
     @property
@@ -69,27 +69,27 @@ class Layout:
 
     @property
     def client_addresses(self) -> tuple[str, ...]:
-        """Where clients reach the nodes."""
+        """The nodes' client addresses."""
         return tuple(node.client_address for node in self.nodes)
 
     def node(self, name: str) -> NodeEntry:
-        """The node of this name.
+        """Returns the node with this name.
 
         Raises:
-            LedgerError: NO_SUCH_NODE, naming those there are.
+            LedgerError: NO_SUCH_NODE, listing the existing nodes.
         """
         for node in self.nodes:
             if node.name == name:
                 return node
-        known = ", ".join(node.name for node in self.nodes)
-        raise LedgerError(Code.NO_SUCH_NODE, f"{name}; there are {known}")
+        existing = ", ".join(node.name for node in self.nodes)
+        raise LedgerError(Code.NO_SUCH_NODE, f"{name}; there are {existing}")
 
     def node_folder(self, node: NodeEntry) -> Path:
-        """Where a node's files lie."""
+        """Returns the folder of a node."""
         return node_folder(self.path, node.name)
 
     def key_file(self, identity: str) -> Path:
-        """Where the key of an identity (member/name) lies."""
+        """Returns the path of the key file of an identity (member/name)."""
         return key_path(self.path, identity)
 
     def identity(
@@ -103,10 +103,10 @@ class Layout:
         """
         wanted = name or f"{self.members[0]}/{DEFAULT_IDENTITY}"
         file = self.key_file(wanted)
-        found = Identity.load(file, ask)
-        if found.name != wanted:
-            raise LedgerError(Code.CONFIG_INVALID, f"{file} is the key of {found.name}")
-        return found
+        identity = Identity.load(file, ask)
+        if identity.name != wanted:
+            raise LedgerError(Code.CONFIG_INVALID, f"{file} is the key of {identity.name}")
+        return identity
 
     def save(self) -> None:
         """Writes devnet.json."""
@@ -129,35 +129,35 @@ class Layout:
         try:
             content = json.loads(file.read_text(encoding="utf-8"))
         except OSError as error:
-            said = f"{path} is no devnet: {FILE_NAME}: {error.strerror}"
-            raise LedgerError(Code.CONFIG_INVALID, said) from error
+            detail = f"{path} is no devnet: {FILE_NAME}: {error.strerror}"
+            raise LedgerError(Code.CONFIG_INVALID, detail) from error
         except ValueError as error:
             raise LedgerError(Code.CONFIG_INVALID, f"{file} is not JSON: {error}") from error
         return cls(path, *_read(file, content))
 
 
 def genesis_path(folder: Path) -> Path:
-    """The genesis file of the devnet in `folder`."""
+    """Returns the genesis file of the devnet in `folder`."""
     return folder / "genesis.json"
 
 
 def profile_path(folder: Path) -> Path:
-    """The profile of the devnet in `folder`."""
+    """Returns the profile of the devnet in `folder`."""
     return folder / "profile.toml"
 
 
 def key_path(folder: Path, identity: str) -> Path:
-    """The key file of an identity (member/name) of the devnet in `folder`."""
+    """Returns the key file of an identity (member/name) of the devnet in `folder`."""
     return folder / "keys" / f"{identity.replace('/', '.')}.key"
 
 
 def node_folder(folder: Path, node: str) -> Path:
-    """The folder of a node of the devnet in `folder`."""
+    """Returns the folder of a node of the devnet in `folder`."""
     return folder / "nodes" / node
 
 
 def node_keys_folder(folder: Path, node: str) -> Path:
-    """Where the keys of a node of the devnet in `folder` lie."""
+    """Returns the key folder of a node of the devnet in `folder`."""
     return node_folder(folder, node) / "keys"
 
 

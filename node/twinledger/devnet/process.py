@@ -1,8 +1,8 @@
-"""One node's process: started, found again, and ended.
+"""Starts, finds and ends one node's process.
 
-A process id alone proves nothing: after a crash or a reboot the number belongs to somebody else.
-So node.pid also keeps when the process started, and a process counts as this node only when it
-started at that moment and was given this node's settings file.
+A process id alone proves nothing: after a crash or a reboot it may belong to another process. So
+node.pid also records the start time, and a process counts as this node only if it started at that
+time and has this node's settings file among its arguments.
 """
 
 import json
@@ -26,7 +26,7 @@ _LOG_TAIL_BYTES: Final = 2_000
 
 @dataclass(frozen=True, slots=True)
 class NodeProcess:
-    """The process of the node whose files lie in `folder`; it may be running or not."""
+    """The process of the node in `folder`, which may or may not be running."""
 
     folder: Path
 
@@ -37,7 +37,7 @@ class NodeProcess:
 
     @property
     def log(self) -> Path:
-        """What the node says, over all its runs."""
+        """The node's log file, over all its runs."""
         return self.folder / "node.log"
 
     @property
@@ -53,18 +53,18 @@ class NodeProcess:
         except FileNotFoundError:
             return None
         except (ValueError, KeyError, TypeError) as error:
-            said = f"{self._pid_file} is damaged; make sure that no node runs, then delete it"
-            raise LedgerError(Code.CONFIG_INVALID, said) from error
+            detail = f"{self._pid_file} is damaged; make sure that no node runs, then delete it"
+            raise LedgerError(Code.CONFIG_INVALID, detail) from error
         return pid if _start_of(pid) == started and self._is_ours(pid) else None
 
     def start(self, program: Sequence[str] = PROGRAM) -> int:
-        """Starts the node in a session of its own and returns at once.
+        """Starts the node in its own session and returns its process id at once.
 
-        `program` are Python's arguments before `--config`: other programs than this one's own are
-        how two versions stand side by side.
+        `program` is Python's arguments before `--config`. Passing another program lets two versions
+        run side by side.
 
         Raises:
-            LedgerError: DATA_IN_USE when it runs already.
+            LedgerError: DATA_IN_USE if the node is already running.
         """
         running = self.pid
         if running is not None:
@@ -79,7 +79,7 @@ class NodeProcess:
                 (os.POSIX_SPAWN_OPEN, 1, self.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644),
                 (os.POSIX_SPAWN_DUP2, 1, 2),
             ],
-            # A session of its own: Ctrl-C at the terminal is the devnet's business, not the node's.
+            # Its own session, so that Ctrl-C at the terminal reaches the devnet and not the node.
             setsid=True,
         )
         content = {"pid": pid, "started": _start_of(pid)}
@@ -106,7 +106,7 @@ class NodeProcess:
             self._signal(pid, signal.SIGTERM)
 
     def end(self, deadline: float) -> bool:
-        """Waits until the node is gone, to `deadline` (monotonic), then uses SIGKILL.
+        """Waits for the node to exit until `deadline` (monotonic), then sends SIGKILL.
 
         Returns:
             Whether SIGKILL was needed.
@@ -119,7 +119,7 @@ class NodeProcess:
         return self._await_end(_KILLED_SECONDS)
 
     def log_tail(self) -> str:
-        """The end of the node's log."""
+        """Returns the end of the node's log."""
         try:
             with self.log.open("rb") as file:
                 file.seek(max(0, self.log.stat().st_size - _LOG_TAIL_BYTES))
@@ -136,7 +136,7 @@ class NodeProcess:
         return True
 
     def _signal(self, pid: int, number: signal.Signals) -> None:
-        # It may end by itself between the look and the signal.
+        # The process may exit between the check and the signal.
         with suppress(ProcessLookupError):
             os.kill(pid, number)
 
@@ -145,29 +145,29 @@ class NodeProcess:
             command = Path(f"/proc/{pid}/cmdline").read_bytes()
         except OSError:
             return False
-        # A process that is only just executing has no command line yet: its start time must do.
+        # A process in the middle of exec has no command line yet; its start time must suffice.
         return not command or os.fsencode(self.config) in command.split(b"\0")
 
 
 def _environment() -> dict[str, str]:
-    """The node runs from the same sources as this process, installed or not."""
+    """Returns an environment in which the node imports the same sources as this process."""
     return {**os.environ, "PYTHONPATH": os.pathsep.join(each for each in sys.path if each)}
 
 
 def _start_of(pid: int) -> str | None:
-    """When a process started, in the kernel's words; None when there is none or it has ended."""
+    """Returns a process's start time as /proc gives it, or None if it is absent or has exited."""
     _reap(pid)
     try:
         text = Path(f"/proc/{pid}/stat").read_text(encoding="ascii", errors="replace")
     except OSError:
         return None
-    # The command stands in brackets and may hold anything; the fields after it are plain.
+    # The command name is in parentheses and may contain anything; the later fields are plain.
     fields = text.rpartition(")")[2].split()
     state, started = fields[0], fields[19]
     return None if state in "ZX" else started
 
 
 def _reap(pid: int) -> None:
-    # Our own child stays a zombie until it is waited for; another's child is not ours to wait for.
+    # Our own child stays a zombie until we wait for it; we cannot wait for other processes.
     with suppress(ChildProcessError):
         os.waitpid(pid, os.WNOHANG)

@@ -1,4 +1,4 @@
-"""How a devnet's nodes are: what their processes and their own services say."""
+"""The status of a devnet's nodes, from their processes and from their operator service."""
 
 import asyncio
 from collections.abc import Sequence
@@ -19,19 +19,19 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import operator_service_pb2
 
 _ANSWER_SECONDS: Final = 3.0
-"""A busy machine takes its time; a node that hangs takes for ever."""
+"""Long enough for a busy machine, but bounded because a node may hang."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """One node.
+    """The observed state of one node.
 
     Attributes:
         entry: Its name, member and addresses.
-        data_dir: Where it stores.
-        pid: Its process; None when it is down.
-        status: What it says of itself; None when it does not answer.
-        refusal: Why it refuses to, when a clock is wrong; else empty.
+        data_dir: Its data folder.
+        pid: Its process id; None if it is down.
+        status: The status that it reports; None if it does not answer.
+        refusal: The error with which it refuses to answer when a clock is wrong; otherwise empty.
     """
 
     entry: NodeEntry
@@ -42,11 +42,11 @@ class NodeView:
 
     @property
     def leads(self) -> bool:
-        """Whether it says that it leads."""
+        """Whether the node reports that it is the leader."""
         return self.status is not None and self.status.role is NodeRole.LEADER
 
     def to_json(self) -> dict[str, Any]:
-        """The node as `devnet status --json` shows it; what a node does not tell is null."""
+        """Returns the node's entry in `devnet status --json`; unreported values are null."""
         status = self.status
         return {
             "name": self.entry.name,
@@ -65,7 +65,7 @@ class NodeView:
 
 
 async def view_nodes(layout: Layout) -> list[NodeView]:
-    """Looks at all nodes at once; one that does not answer in time counts as silent."""
+    """Asks all nodes concurrently; one that does not answer in time has no status."""
     profile, tokens = layout.profile, ReadTokens(layout.identity(), layout.chain_id)
     return list(
         await asyncio.gather(*(_view(layout, profile, tokens, node) for node in layout.nodes))
@@ -83,19 +83,19 @@ async def _view(layout: Layout, profile: Profile, tokens: ReadTokens, entry: Nod
 
 
 async def _ask(profile: Profile, tokens: ReadTokens, entry: NodeEntry) -> NodeStatus | None:
-    for endpoint in _ways(profile, entry):
+    for endpoint in _endpoints(profile, entry):
         status = await _ask_at(endpoint, tokens)
-        # Somebody else's server may have the port of a node that is still starting.
+        # Another server may be using the port of a node that is still starting.
         if status is not None and status.node_id == entry.name:
             return status
     return None
 
 
-def _ways(profile: Profile, entry: NodeEntry) -> list[Endpoint]:
-    """Where the node was made to listen, then where the ledger says: they differ while it moves."""
+def _endpoints(profile: Profile, entry: NodeEntry) -> list[Endpoint]:
+    """Returns the configured endpoints, then the recorded ones; they differ during a move."""
     recorded = [each for each in endpoints_of(profile) if each.node_id == entry.name]
-    made = [replace(each, address=entry.client_address) for each in recorded]
-    return made + [each for each in recorded if each not in made]
+    configured = [replace(each, address=entry.client_address) for each in recorded]
+    return configured + [each for each in recorded if each not in configured]
 
 
 async def _ask_at(endpoint: Endpoint, tokens: ReadTokens) -> NodeStatus | None:
@@ -113,22 +113,22 @@ async def _ask_at(endpoint: Endpoint, tokens: ReadTokens) -> NodeStatus | None:
 
 
 def leader_of(views: list[NodeView]) -> NodeView | None:
-    """The node that leads: of several that say so, the one of the newest term."""
+    """Returns the leader; if several nodes claim to be it, the one with the highest term."""
     leading = [view for view in views if view.leads]
     return max(leading, key=lambda view: view.status.term if view.status else 0, default=None)
 
 
 def agreed_leader(views: Sequence[NodeView]) -> NodeView | None:
-    """The node that all follow and that says itself that it leads.
+    """Returns the node that all nodes follow, if it also reports itself as leader.
 
-    They are not asked in one moment: whom all follow may lead no more.
+    The nodes do not answer at the same instant, so the followed node may have stepped down.
     """
     followed = {view.status.leader_id if view.status else None for view in views}
     return next((view for view in views if view.leads and followed == {view.entry.name}), None)
 
 
 def to_json(layout: Layout, views: list[NodeView]) -> dict[str, Any]:
-    """The devnet as `devnet status --json` shows it."""
+    """Returns the output of `devnet status --json`."""
     return {
         "chain_id": layout.chain_id.hex(),
         "dir": str(layout.path),

@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from twinledger.client import Ledger, Node, Operation, OutcomeUnknown, Profile
 from twinledger.client.operations import update_node
-from twinledger.credentials.diagnosis import look
+from twinledger.credentials.diagnosis import probe
 from twinledger.credentials.key_files import AskPassphrase, read_key, read_public
 from twinledger.credentials.node_keys import (
     LOG,
@@ -207,7 +207,7 @@ def _await_shown(settings: Configuration, certificate: bytes) -> bool | None:
         return None
     deadline = time.monotonic() + _SHOWN_SECONDS
     while True:
-        seen = look(settings.listen.client, [certificate], None)
+        seen = probe(settings.listen.client, [certificate], None)
         if not seen.answered:
             return None
         if seen.certificate == certificate:
@@ -296,7 +296,7 @@ def _await_taken(settings: Configuration, right: NextSigner) -> bool | None:
     shown = public_transports(settings.keys.folder)
     heard_at = time.monotonic()
     while right.path.exists():
-        if settings.transport.insecure or look(settings.listen.client, shown, None).answered:
+        if settings.transport.insecure or probe(settings.listen.client, shown, None).answered:
             heard_at = time.monotonic()
         if time.monotonic() - heard_at > _SILENT_SECONDS:
             return None

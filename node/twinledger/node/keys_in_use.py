@@ -20,28 +20,28 @@ from twinledger.credentials.node_keys import (
 
 
 class HeldTransports:
-    """The transport keys that a running node holds: those in its folder, as after a restart.
+    """The transport keys of a running node: all those in its folder, as after a restart.
 
-    It cannot wait for its record to name a new one. The others may execute that block first, and
-    refuse the old certificate before they have told this node of it.
+    The node cannot wait until its own ledger names a new key. The other nodes may execute that
+    block first, and refuse the old certificate before they have sent the block to this node.
     """
 
     def __init__(self, folder: Path, ask: AskPassphrase, held: Iterable[Credential]) -> None:
-        """`held` were read at start; `ask` opens those that come later."""
+        """`held` are the keys read at start-up; `ask` unseals keys that are added later."""
         self._folder, self._ask = folder, ask
         self._read: list[tuple[Path, int, int]] | None = None
         self.held = tuple(held)
 
     async def look(self) -> bool:
-        """Reads the folder again if its files have changed; returns whether the keys have.
+        """Rereads the folder if its files have changed; returns whether the keys have changed.
 
         Raises:
-            LedgerError: a file cannot be used; what is held stays until the files change again.
+            LedgerError: a file is unusable; the current keys stay until the files change again.
         """
-        before = self.held
-        # In a thread: to open a sealed key takes as long as it should.
+        previous = self.held
+        # In a thread, because unsealing a key is slow by design.
         self.held = await asyncio.to_thread(self._current)
-        return self.held != before
+        return self.held != previous
 
     def _current(self) -> tuple[Credential, ...]:
         try:
@@ -60,20 +60,20 @@ class HeldTransports:
 
 @dataclass(slots=True)
 class KeysLeft:
-    """Since when a node's record has named other keys than those that the node signs with.
+    """The height at which a node's record stopped naming the keys that the node signs with.
 
     Attributes:
-        keys: Those that it signs with.
-        height: The block with which the record left them; -1 while it has not.
+        keys: The keys that the node signs with.
+        height: The block that replaced them in the record; -1 until then.
     """
 
     keys: NodeKeys
     height: int = -1
 
     def executed(self, height: int, before: Node | None, after: Node | None) -> None:
-        """Takes the node's record before and after a block.
+        """Called with the node's record before and after each block.
 
-        What changes later does not count: the heads from there on may need the next key already.
+        Later changes of the record are ignored: heads from then on may already need the next key.
         """
         if self.keys.are_of(before) and not self.keys.are_of(after):
             self.height = height

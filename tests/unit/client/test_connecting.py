@@ -10,7 +10,7 @@ from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import CHAIN_ID, FakeNode, Loss, Refusal
 from tests.unit.client.looped import looped
 from twinledger.client import Code, Identity, LedgerError, connect
-from twinledger.credentials.diagnosis import Seen, look
+from twinledger.credentials.diagnosis import Handshake, probe
 
 
 @looped
@@ -81,7 +81,7 @@ async def test_whatever_address_a_node_has_it_is_a_lost_connection(address: str)
     "address", ["a..b:80", "a" * 64 + ":80", "127.0.0.1:65536", "h:x", "h", ""]
 )
 def test_an_address_that_nobody_can_dial_does_not_answer(address: str) -> None:
-    assert look(address, None, None) == Seen(answered=False)
+    assert probe(address, None, None) == Handshake(answered=False)
 
 
 @looped

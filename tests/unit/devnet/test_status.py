@@ -7,7 +7,7 @@ import pytest
 from twinledger.client import Profile, TrustedNode
 from twinledger.client.records.chain import NodeStatus
 from twinledger.devnet.layout import NodeEntry
-from twinledger.devnet.status import NodeView, _ways, agreed_leader, leader_of
+from twinledger.devnet.status import NodeView, _endpoints, agreed_leader, leader_of
 from twinledger.v1.operator_service_pb2 import GetStatusResponse, NodeRole
 
 A, B, C = "a-1", "b-1", "c-1"
@@ -51,11 +51,11 @@ def test_of_two_that_say_that_they_lead_the_one_of_the_newer_term_does() -> None
 def test_a_node_is_asked_where_it_was_made_to_listen_and_where_the_ledger_has_it() -> None:
     moved = TrustedNode(A, "127.0.0.1:9", "127.0.0.1:2", (b"old", b"new"))
     other = TrustedNode(B, "127.0.0.1:1", "127.0.0.1:3", (b"other",))
-    ways = _ways(Profile(bytes(32), (moved, other)), silent(A).entry)
+    ways = _endpoints(Profile(bytes(32), (moved, other)), silent(A).entry)
     assert [(way.address, way.certificate) for way in ways] == [
         ("127.0.0.1:1", b"new"),
         ("127.0.0.1:1", b"old"),
         ("127.0.0.1:9", b"new"),
         ("127.0.0.1:9", b"old"),
     ]
-    assert len(_ways(Profile(bytes(32), (other,)), NodeEntry(B, "b", "127.0.0.1:1", ""))) == 1
+    assert len(_endpoints(Profile(bytes(32), (other,)), NodeEntry(B, "b", "127.0.0.1:1", ""))) == 1

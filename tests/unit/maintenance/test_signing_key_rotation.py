@@ -32,17 +32,17 @@ def test_a_node_that_is_silent_while_it_takes_its_key_has_taken_it(settings, rig
         right.path.unlink(missing_ok=True)  # it opens its folder anew meanwhile
         return SimpleNamespace(answered=False)
 
-    monkeypatch.setattr(rotation, "look", silent)
+    monkeypatch.setattr(rotation, "probe", silent)
     assert rotation._await_taken(settings, right) is True
 
 
 def test_a_node_that_stays_silent_does_not_run(settings, right, monkeypatch):
     monkeypatch.setattr(rotation, "_SILENT_SECONDS", 0.01)
-    monkeypatch.setattr(rotation, "look", lambda *_: SimpleNamespace(answered=False))
+    monkeypatch.setattr(rotation, "probe", lambda *_: SimpleNamespace(answered=False))
     assert rotation._await_taken(settings, right) is None
 
 
 def test_a_node_that_answers_and_keeps_its_old_key_has_not_taken_it(settings, right, monkeypatch):
     monkeypatch.setattr(rotation, "_TAKEN_SECONDS", 0.01)
-    monkeypatch.setattr(rotation, "look", lambda *_: SimpleNamespace(answered=True))
+    monkeypatch.setattr(rotation, "probe", lambda *_: SimpleNamespace(answered=True))
     assert rotation._await_taken(settings, right) is False
