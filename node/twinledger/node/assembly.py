@@ -20,7 +20,7 @@ from twinledger.execution.results import Execution, Parent
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of
 from twinledger.node.calls.readers import THREADS as READERS
-from twinledger.node.calls.readers import Readers, check_read
+from twinledger.node.calls.readers import Readers
 from twinledger.node.certifying.asking import HeadAsking
 from twinledger.node.certifying.divergence import Autopsy
 from twinledger.node.certifying.heads import Heads
@@ -96,8 +96,6 @@ class Parts:
         self.feed: Feed[Any] = Feed(parent.height)
         self.readers = Readers(threads.reads)
         self.watchers = Watchers()
-        chain.check_read = check_read
-        chain.certified_height = self._certified_height
 
         transport = self._build_transport()
         keeper = restore_keeper(resources, transport.clock.now_us)
@@ -259,6 +257,7 @@ class Parts:
             parent=parent,
             knows=protocol_versions,
             before_store=note_changes(stores.chain, stores.heads),
+            certified_height=self._certified_height,
             pace=self.proposer.pace,
         )
 

@@ -19,6 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
+from twinledger.node.calls.readers import check_read
 from twinledger.node.configuration import Configuration
 from twinledger.node.keys_in_use import HeldTransports
 from twinledger.node.monitoring import shutting_out
@@ -76,7 +77,9 @@ class Resources:
         if given is not None and given.chain_id != folder.chain_id:
             raise LedgerError(Code.WRONG_CHAIN, f"the profile is of {given.chain_id.hex()}")
         once = AskOnce(ask)
-        stores = folder.open_stores(kept_heights=configuration.storage.kept_heights)
+        stores = folder.open_stores(
+            kept_heights=configuration.storage.kept_heights, check_read=check_read
+        )
         try:
             if stores.chain.applied_height is None:
                 stores.chain.apply(genesis_block(genesis))

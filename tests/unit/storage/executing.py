@@ -1,5 +1,6 @@
 """Makes blocks as execution would: log entry, header, receipts and writes that fit together."""
 
+import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -79,6 +80,7 @@ class Node:
     def __init__(self, folder: Path, kept_heights: int = 4) -> None:
         self.folder = folder
         self.log = open_log(folder)
+        self.certified_height = sys.maxsize
         self.chain = ChainStore.open(folder / "chain", self.log, kept_heights=kept_heights)
         if self.chain.applied_height is None:
             self.chain.apply(genesis())
@@ -106,7 +108,7 @@ class Node:
     ) -> Execution:
         """Execute the next block of the log."""
         block = self.next_execution(writes, updates, transactions=transactions)
-        self.chain.apply(block)
+        self.chain.apply(block, self.certified_height)
         return block
 
     def next_execution(

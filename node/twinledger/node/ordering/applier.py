@@ -35,6 +35,8 @@ class Applier:
     """The protocol versions that this program has."""
     before_store: Callable[[Execution], None]
     """Called in the thread, before a block is stored."""
+    certified_height: Callable[[], int]
+    """Returns the newest certified height, whose state must not be pruned."""
     pace: Pace
     """Learns how long blocks take. Changed by the thread only."""
 
@@ -62,7 +64,7 @@ class Applier:
         )
         _log_faults(execution)
         self.before_store(execution)
-        self.chain.apply(execution)
+        self.chain.apply(execution, self.certified_height())
         self.parent = execution.as_parent()
         work = sum(work_of(each.transaction) for each in prepared if each.transaction is not None)
         self.pace.executed(work, time.thread_time() - began_s)

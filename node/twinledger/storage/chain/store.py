@@ -11,7 +11,7 @@ operator lowers the number of kept heights, the chain catches up while it runs.
 """
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from threading import BoundedSemaphore
 from types import TracebackType
@@ -100,16 +100,20 @@ class ChainStore(ChainReader):
     belong together takes a snapshot.
     """
 
-    def __init__(self, database: Database, bodies: Bodies, kept_heights: int) -> None:
+    def __init__(
+        self,
+        database: Database,
+        bodies: Bodies,
+        kept_heights: int,
+        check_read: CheckRead | None = None,
+    ) -> None:
         """Use `create` and `open`; only an audit fills one that nobody checks against a log."""
         self._pages = PageCache()
         super().__init__(database, bodies, self._pages)
         self._database = database
         self._kept_heights = kept_heights
-        self.certified_height: Callable[[], int] = lambda: sys.maxsize
-        """No state above it is pruned. Set by whoever certifies; asked by who applies."""
-        self.check_read: CheckRead = lambda _: None
-        """Called at each read of a snapshot. Set by whoever reads for callers."""
+        self.check_read = check_read
+        """Called at each read of a snapshot; None where reads are not limited."""
         self._places = BoundedSemaphore(MAX_SNAPSHOTS)
         self._applied: int | None = None
         self._oldest = 0
@@ -142,7 +146,14 @@ class ChainStore(ChainReader):
             database.close()
 
     @classmethod
-    def open(cls, path: Path, log: LogStore, *, kept_heights: int = KEPT_HEIGHTS) -> Self:
+    def open(
+        cls,
+        path: Path,
+        log: LogStore,
+        *,
+        kept_heights: int = KEPT_HEIGHTS,
+        check_read: CheckRead | None = None,
+    ) -> Self:
         """Open the chain and hold it against itself and against the log.
 
         A chain whose whole folder was taken away is made anew, if the log still begins at 1: it
@@ -158,7 +169,7 @@ class ChainStore(ChainReader):
             cls.create(path)
         database = Database(path, REBUILD_CHAIN, cache_bytes=CACHE_BYTES)
         try:
-            store = cls(database, log, kept_heights)
+            store = cls(database, log, kept_heights, check_read)
             store._check(log)
         except BaseException:
             database.close()
@@ -177,8 +188,10 @@ class ChainStore(ChainReader):
             self._head = self.header(height).hash()
             self._oldest = self.trees.oldest_height
 
-    def apply(self, execution: Execution) -> None:
+    def apply(self, execution: Execution, certified_height: int = sys.maxsize) -> None:
         """Write everything of the next block, or nothing of it.
+
+        The state at `certified_height` and all later ones are kept, however old they are.
 
         Raises:
             StorageFailure: the disk refused; nothing can be written any more.
@@ -187,9 +200,7 @@ class ChainStore(ChainReader):
         following = 0 if self._applied is None else self._applied + 1
         invariant(header.height == following, "blocks are applied in order")
         invariant(header.height == 0 or header.parent_hash == self._head, "blocks hang together")
-        oldest = next_oldest(
-            self._oldest, header.height, self._kept_heights, self.certified_height()
-        )
+        oldest = next_oldest(self._oldest, header.height, self._kept_heights, certified_height)
         self._database.write(self._changes(execution, oldest), sync=False)
         self._applied, self._head, self._oldest = header.height, execution.header_hash, oldest
         self._keep_pages(execution.tree)

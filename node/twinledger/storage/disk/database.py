@@ -93,20 +93,22 @@ class View:
 class Snapshot(View):
     """The database as it was at one moment. Holds files back until it is closed."""
 
-    def __init__(self, source: Any, name: str, remedy: str, check_read: CheckRead) -> None:
+    def __init__(self, source: Any, name: str, remedy: str, check_read: CheckRead | None) -> None:
         """Use Database.snapshot."""
         super().__init__(source, name, remedy)
         self._check_read = check_read
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of a key, as View does, unless `check_read` raises."""
-        self._check_read(0)
+        if self._check_read is not None:
+            self._check_read(0)
         return super().get(key)
 
     def scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yield pairs, as View does, until `check_read` raises."""
         for key, value in super().scan(start, stop):
-            self._check_read(len(key) + len(value))
+            if self._check_read is not None:
+                self._check_read(len(key) + len(value))
             yield key, value
 
     def close(self) -> None:
@@ -192,7 +194,7 @@ class Database(View):
         """
         return int(self._source.approximate_size(start, stop)) + WRITE_BUFFER_BYTES
 
-    def snapshot(self, check_read: CheckRead = lambda _: None) -> Snapshot:
+    def snapshot(self, check_read: CheckRead | None = None) -> Snapshot:
         """Return the present state, held fast until the caller closes it."""
         return Snapshot(self._source.snapshot(), self._name, self._remedy, check_read)
 

@@ -33,6 +33,7 @@ from twinledger.consortium.files.genesis import Genesis, chain_id
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.chain.store import KEPT_HEIGHTS, ChainStore
+from twinledger.storage.disk.database import CheckRead
 from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import damaged, os_failure
 from twinledger.storage.disk.room import (
@@ -171,7 +172,9 @@ class DataFolder:
         disk = DiskRoom(path, min_free_bytes=min_free_bytes, reserve_bytes=reserve_bytes, free=free)
         return cls(path, record, genesis, lock, disk)
 
-    def open_stores(self, *, kept_heights: int = KEPT_HEIGHTS) -> Stores:
+    def open_stores(
+        self, *, kept_heights: int = KEPT_HEIGHTS, check_read: CheckRead | None = None
+    ) -> Stores:
         """Open and check the log, then what is derived from it, on a full disk too.
 
         `kept_heights` is of how many heights before the newest the state can be proven.
@@ -195,7 +198,9 @@ class DataFolder:
                 log.note_signed(head_mark.mark.size)
             if executed < log.oldest - 1:
                 self._rebuild_chain(log)
-            chain = ChainStore.open(self.path / "chain", log, kept_heights=kept_heights)
+            chain = ChainStore.open(
+                self.path / "chain", log, kept_heights=kept_heights, check_read=check_read
+            )
             opened.callback(chain.close)
             heads = HeadBook.open(self.path / "heads")
             opened.callback(heads.close)

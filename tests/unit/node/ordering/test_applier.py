@@ -43,6 +43,7 @@ def test_content_that_was_not_foreseen_is_logged_once_for_a_block_and_stops_noth
             parent=Parent.of(store.header(0)),
             knows=KNOWN_VERSIONS,
             before_store=ignore,
+            certified_height=lambda: 0,
             pace=Pace(),
         )
         raws = [chain.sign(1, op.create_twin(name), salt=salt) for salt, name in enumerate("ab")]

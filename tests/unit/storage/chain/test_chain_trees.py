@@ -79,11 +79,11 @@ def test_every_kept_height_is_proven_and_older_ones_are_pruned(node: Node) -> No
 
 
 def test_the_newest_certified_state_stays_however_far_certification_lags(node: Node) -> None:
-    node.chain.certified_height = lambda: 6
+    node.certified_height = 6
     states = grown(node, 30, random.Random(7))
     assert node.chain.trees.oldest_height == 6
     check_height(node, 6, states[6])
-    node.chain.certified_height = lambda: 28
+    node.certified_height = 28
     for _ in range(12):
         node.commit({})
     assert node.chain.trees.oldest_height == 28
