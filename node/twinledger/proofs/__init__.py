@@ -1,13 +1,13 @@
 """Proof bundles: one file that proves a claim about the ledger to anyone, offline.
 
-What it is for: writing bundles, and verifying them with public keys alone. Everything here works
-from the wheel's base: an auditor installs no server.
-What it never does: I/O, clocks, and believing anything in a file that it has not checked. Whatever
-the bytes are, ``verify`` raises a LedgerError or returns what is proven.
+This package writes bundles and verifies them with public keys alone. It needs only the base
+dependencies, so an auditor installs no server.
 
-Read in this order: ``claims`` (what can be claimed, and what each claim shows), ``bundle`` (the
-file), ``fields`` (how values are read strictly), ``standing`` (from an anchor over changes of the
-witnesses to the certified head), ``checks`` (each kind of claim), ``proven`` and ``words``
-(what is told), ``verify`` (the entry), ``sources``, ``change_paths`` (which changes
-are shown) and ``builder`` (making bundles from a node's chain).
+It never does I/O, reads a clock, or trusts a part of a file that it has not checked. For any input
+bytes, ``verify`` either raises a LedgerError or returns the proven result.
+
+Read in this order: ``claims`` (the kinds of claims and their fields), ``bundle`` (the file format),
+``verify`` (the entry point), ``checking/`` (the individual checks), ``light_client`` (following the
+ledger from head to head), ``building/`` (making bundles from a node's chain). Both checking and
+building use ``block_paths`` and ``signed_transactions``.
 """

@@ -1,8 +1,8 @@
-"""Paths in a block's own trees, whose sizes no header tells.
+"""Inclusion paths in a block's transaction and receipt trees, whose sizes are not in the header.
 
-An inclusion path of RFC 9162 is read with the leaf's index and the tree's size. Nothing pins those
-two here, so a bundle tells of each hash on which side it stands: leaf, path and sides then lead to
-one root, and one root has only these.
+Verifying an RFC 9162 inclusion path needs the leaf's index and the tree's size. No hash commits to
+those here, so a bundle instead states for each hash of the path on which side it is. Leaf, path and
+sides then determine one root, and no other sides lead to that root.
 """
 
 from __future__ import annotations
@@ -17,25 +17,25 @@ MAX_LEVELS: Final = 32
 
 
 def sides_of(index: int, count: int) -> int:
-    """Of an inclusion path: bit i is 1 when its hash i, from the leaf up, stands to the left."""
-    node, last, sides, place = index, count - 1, 0, 0
+    """Returns a path's sides: bit i is 1 if hash i, counted from the leaf, is on the left."""
+    node, last, sides, bit = index, count - 1, 0, 0
     while last:
         if node & 1 or node < last:
-            sides |= (node & 1) << place
-            place += 1
+            sides |= (node & 1) << bit
+            bit += 1
         node, last = node >> 1, last >> 1
     return sides
 
 
 def position_of(sides: int, levels: int) -> str:
-    """Where a leaf stands: its turns from the root down, 0 left; ascending from left to right."""
+    """Returns a leaf's turns from the root (0 is left), which sort like the leaves' indexes."""
     return f"{sides:0{levels}b}" if levels else ""
 
 
 def fits_index(index: int, sides: int, levels: int) -> bool:
-    """Whether the leaf of an index, in a tree of some size, can have a path of these sides."""
+    """Returns whether the leaf at an index can have these sides in a tree of some size."""
     for depth in range(levels + 1):
-        # Up to `depth` something stands to the right; above, only what stands to the left.
+        # Below `depth` the path has a hash at every level; above it, only hashes on the left.
         upper = (index >> depth).bit_count()
         low = index & ((1 << depth) - 1)
         if depth + upper == levels and low | ((1 << upper) - 1) << depth == sides:
@@ -44,18 +44,18 @@ def fits_index(index: int, sides: int, levels: int) -> bool:
 
 
 def check_leaf(root: bytes, leaf: bytes, path: Sequence[bytes], sides: int) -> None:
-    """Checks that a tree of this root has a leaf.
+    """Checks that the tree with this root contains a leaf.
 
     Raises:
         LedgerError: PROOF_INVALID.
     """
     if len(path) > MAX_LEVELS or not 0 <= sides < 1 << len(path):
-        _refuse("a path has other sides than hashes")
-    found = leaf_hash(leaf)
-    for place, beside in enumerate(path):
-        left = sides >> place & 1
-        found = node_hash(beside, found) if left else node_hash(found, beside)
-    if found != root:
+        _refuse("a path's sides do not match its length")
+    node = leaf_hash(leaf)
+    for level, sibling in enumerate(path):
+        left = sides >> level & 1
+        node = node_hash(sibling, node) if left else node_hash(node, sibling)
+    if node != root:
         _refuse("it leads to another root")
 
 

@@ -1,6 +1,7 @@
-"""The file: an anchor, changes of the witnesses since, a certified head, and one claim.
+"""The bundle file: an anchor, later changes of the witnesses, a certified head, and one claim.
 
-There is one encoding of a bundle, so nothing can be added to a file without being noticed.
+Records are encoded as canonical maps whose keys are exactly the fields of their dataclasses. A
+bundle has only one encoding, so nothing can be added to a file unnoticed.
 """
 
 from __future__ import annotations
@@ -22,14 +23,14 @@ _KEYS: Final = {"anchor", "changes", "head", "claim"}
 
 @dataclass(frozen=True, slots=True)
 class GenesisAnchor:
-    """The chain from its beginning: the genesis body, whose hash is the chain id."""
+    """An anchor at the start of the chain: the genesis body, whose hash is the chain id."""
 
     genesis: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class HeadAnchor:
-    """A head that the verifier trusts already."""
+    """An anchor at a head that the verifier already trusts."""
 
     size: int
     root: bytes
@@ -37,14 +38,14 @@ class HeadAnchor:
 
 @dataclass(frozen=True, slots=True)
 class ChangeProof:
-    """A block that changed the witness set, certified by a quorum of a set before it.
+    """A block that changed the witnesses, certified by a quorum of an earlier set.
 
     Attributes:
         header: The block's header.
-        path: Its inclusion path in the head that ends at it.
-        consortium: The consortium's record after it.
-        certificate: Of the head that ends at it.
-        consistency: From the head before in the bundle to this one; empty after genesis.
+        path: The header's inclusion path in the head that ends at this block.
+        consortium: The consortium's record after the block.
+        certificate: The certificate of that head.
+        consistency: The consistency path from the bundle's previous head; empty after genesis.
     """
 
     header: bytes
@@ -56,12 +57,12 @@ class ChangeProof:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryProof:
-    """The recovery that opened an epoch, after the quorum of the one before was lost.
+    """The recovery that opened an epoch after the previous epoch's quorum was lost.
 
     Attributes:
         recovery: The recovery file, signed by a quorum of the members.
-        consistency: From the head before in the bundle to the one it goes on from; empty after
-            genesis.
+        consistency: The consistency path from the bundle's previous head to the recovery's fork;
+            empty after genesis.
     """
 
     recovery: bytes
@@ -78,7 +79,7 @@ class HeadProof:
 
 @dataclass(frozen=True, slots=True)
 class Bundle:
-    """A proof bundle, read but not checked."""
+    """A proof bundle that is decoded but not verified."""
 
     anchor: GenesisAnchor | HeadAnchor
     changes: tuple[ChangeProof | RecoveryProof, ...]
@@ -86,14 +87,14 @@ class Bundle:
     claim: Claim
 
     def encode(self) -> bytes:
-        """The file's bytes."""
+        """Returns the file's bytes."""
         parts = {"anchor": self.anchor, "changes": self.changes, "head": self.head}
         content = {name: _to_value(part) for name, part in parts.items()}
         return FIRST_LINE + encode({**content, "claim": _claim_value(self.claim)})
 
     @classmethod
     def decode(cls, raw: bytes) -> Bundle:
-        """Reads a file.
+        """Decodes a bundle file.
 
         Raises:
             LedgerError: PROOF_MALFORMED or PROOF_SURPLUS.
@@ -114,12 +115,12 @@ class Bundle:
 
 
 def encode_claim(claim: Claim) -> bytes:
-    """A claim alone, for a verifier that has the head which it is proven under."""
+    """Encodes a claim without a bundle, for a verifier that already trusts its head."""
     return encode(_claim_value(claim))
 
 
 def decode_claim(raw: bytes) -> Claim:
-    """Reads a claim that came alone.
+    """Decodes a claim that was sent without a bundle.
 
     Raises:
         LedgerError: PROOF_MALFORMED or PROOF_SURPLUS.
@@ -147,7 +148,7 @@ def _read_anchor(value: Any) -> GenesisAnchor | HeadAnchor:
 
 def _read_changes(value: Any) -> tuple[ChangeProof | RecoveryProof, ...]:
     if type(value) is not list:
-        _refuse("its changes are no list")
+        _refuse("its changes are not a list")
     return tuple([_read_change(_dict(each)) for each in value])
 
 
@@ -174,7 +175,7 @@ def _map(record: Any) -> dict[str, Any]:
 
 def _dict(value: Any) -> dict[str, Any]:
     if type(value) is not dict:
-        _refuse("a part of it is no map")
+        _refuse("a part of it is not a map")
     return value
 
 
@@ -183,7 +184,7 @@ def _refuse(why: str) -> NoReturn:
 
 
 def _to_value(record: Any) -> CanonicalValue:
-    """The canonical value of a record, of a tuple of them, or of a plain value."""
+    """Returns the canonical value of a record, a tuple of records, or a plain value."""
     if _is_record(type(record)):
         return {field.name: _to_value(getattr(record, field.name)) for field in fields(record)}
     if isinstance(record, tuple):
@@ -218,16 +219,16 @@ def _is_record(kind: Any) -> bool:
 
 def _read_fields(kind: Any, value: Any) -> Any:
     hints = _hints(kind)
-    found = _exactly(dict, value)
-    if found.keys() != hints.keys():
+    entries = _exactly(dict, value)
+    if entries.keys() != hints.keys():
         raise LedgerError(Code.PROOF_MALFORMED, f"a {kind.__name__} has other fields")
-    return kind(**{name: _read(hint, found[name]) for name, hint in hints.items()})
+    return kind(**{name: _read(hint, entries[name]) for name, hint in hints.items()})
 
 
 def _exactly(kind: type[R], value: Any) -> R:
-    """The value, when it is of this very type: True is no number."""
+    """Returns the value if it has exactly this type; a bool is not accepted as an int."""
     if type(value) is not kind:
-        raise LedgerError(Code.PROOF_MALFORMED, f"a value is no {kind.__name__}")
+        raise LedgerError(Code.PROOF_MALFORMED, f"a value is not of type {kind.__name__}")
     return value
 
 

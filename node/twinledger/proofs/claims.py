@@ -1,7 +1,7 @@
-"""What a bundle can claim, and what each claim shows: ``docs/formats``, "Proof bundle".
+"""The kinds of claims and their fields; specified in ``docs/formats``, "Proof bundle".
 
-Every claim is about blocks whose headers the bundle's certified head includes. Field names are the
-keys of the canonical maps.
+Every claim is about blocks whose headers are included in the bundle's certified head. The field
+names are the keys of the canonical maps, so renaming a field changes the file format.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class TwinProof:
     Attributes:
         block: The block.
         record: The canonical record at the state key ``twin/ID``.
-        proof: The state proof of it.
+        proof: The record's state proof.
     """
 
     block: BlockProof
@@ -46,12 +46,12 @@ class DisclosedLeaf:
 
 @dataclass(frozen=True, slots=True)
 class HistoryItem:
-    """One item of a twin's history; its version is its place, from 1.
+    """One update in a twin's history. Its version is its position in the list, counted from 1.
 
     Attributes:
         transaction: The id of the transaction.
-        operation: Which of its operations, from 0.
-        height: The block.
+        operation: The index of the operation in that transaction, from 0.
+        height: The block's height.
         time: The block's time.
     """
 
@@ -71,7 +71,7 @@ class DisclosedTransaction:
 
 @dataclass(frozen=True, slots=True)
 class HeadClaim:
-    """That this is the certified head, and this the consortium after its newest block."""
+    """Claims the certified head itself, and the consortium after its newest block."""
 
     kind: ClassVar[str] = "head"
     block: BlockProof
@@ -80,7 +80,7 @@ class HeadClaim:
 
 @dataclass(frozen=True, slots=True)
 class TwinClaim:
-    """That a twin was this after a block: its record, and all its properties and relationships."""
+    """Claims a twin's record and all its properties and relationships after a block."""
 
     kind: ClassVar[str] = "twin"
     id: str
@@ -90,14 +90,14 @@ class TwinClaim:
 
 @dataclass(frozen=True, slots=True)
 class PropertyClaim:
-    """That a twin had this property or relationship after a block, or none at the key.
+    """Claims one property or relationship of a twin after a block, or its absence.
 
     Attributes:
-        id: The twin.
-        twin: Its record.
+        id: The twin's id.
+        twin: The twin's record.
         key: ``reported/PATH``, ``desired/PATH`` or ``relationship/NAME/TARGET``.
-        leaf: What stands at the key; None claims that nothing does.
-        proof: The proof of either under the record's property root.
+        leaf: The leaf at that key; None claims that there is none.
+        proof: The proof of presence or absence under the record's property root.
     """
 
     kind: ClassVar[str] = "property"
@@ -110,7 +110,7 @@ class PropertyClaim:
 
 @dataclass(frozen=True, slots=True)
 class AbsentClaim:
-    """That there was no such twin after a block."""
+    """Claims that a twin did not exist after a block."""
 
     kind: ClassVar[str] = "absent"
     id: str
@@ -120,15 +120,15 @@ class AbsentClaim:
 
 @dataclass(frozen=True, slots=True)
 class HistoryClaim:
-    """The passport: a whole twin, and every update that it ever had.
+    """The passport: claims a whole twin and every update that it ever had.
 
     Attributes:
-        id: The twin.
-        twin: Its record.
+        id: The twin's id.
+        twin: The twin's record.
         leaves: All its properties and relationships.
-        updates: Every update, in order, the first being version 1.
-        transactions: The updates' transactions, each once, in the order in which they come; what
-            is missing was pruned.
+        updates: Every update in order, beginning with version 1.
+        transactions: The updates' transactions, each once, in order of first use. Pruned ones are
+            missing.
     """
 
     kind: ClassVar[str] = "history"
@@ -141,7 +141,7 @@ class HistoryClaim:
 
 @dataclass(frozen=True, slots=True)
 class SilenceClaim:
-    """That a twin had no update after the first block until the last."""
+    """Claims that a twin had no update after the first block, up to and including the last."""
 
     kind: ClassVar[str] = "silence"
     id: str
@@ -151,15 +151,15 @@ class SilenceClaim:
 
 @dataclass(frozen=True, slots=True)
 class TransactionClaim:
-    """The receipt: that a block holds a transaction, and what became of it.
+    """The receipt: claims that a block contains a transaction, and the transaction's outcome.
 
     Attributes:
         block: The block.
-        transaction: The serialized SignedTransaction as it stands in the block.
-        transaction_path: Its inclusion path in the transactions root.
+        transaction: The serialized SignedTransaction, exactly as in the block.
+        transaction_path: Its inclusion path under the transactions root.
         receipt: The canonical receipt.
-        receipt_path: Its inclusion path in the receipts root.
-        sides: Of both paths: bit i is 1 when hash i, from the leaf up, stands to the left.
+        receipt_path: Its inclusion path under the receipts root.
+        sides: For both paths: bit i is 1 if hash i, counted from the leaf, is on the left.
     """
 
     kind: ClassVar[str] = "transaction"
@@ -173,7 +173,7 @@ class TransactionClaim:
 
 @dataclass(frozen=True, slots=True)
 class BlockClaim:
-    """That this is a block: all its transactions, and what became of each.
+    """Claims a whole block: all its transactions and their receipts.
 
     Attributes:
         block: The block.
@@ -189,7 +189,7 @@ class BlockClaim:
 
 @dataclass(frozen=True, slots=True)
 class ValueProof:
-    """What a key of the state has; None says that it has nothing. Either with its proof."""
+    """The value at a state key, or None if the key is absent, with its proof."""
 
     key: bytes
     value: bytes | None
@@ -198,7 +198,7 @@ class ValueProof:
 
 @dataclass(frozen=True, slots=True)
 class StateClaim:
-    """That keys of the state had these values after a block, or none; keys ascending."""
+    """Claims the values, or the absence, of state keys after a block; keys ascending."""
 
     kind: ClassVar[str] = "state"
     block: BlockProof
@@ -207,7 +207,7 @@ class StateClaim:
 
 @dataclass(frozen=True, slots=True)
 class LeafProof:
-    """A leaf of a twin's tree, and the proof of it under the twin's property root."""
+    """A leaf of a twin's tree, with its proof under the twin's property root."""
 
     leaf: DisclosedLeaf
     proof: bytes
@@ -225,7 +225,7 @@ class PartProof:
 
 @dataclass(frozen=True, slots=True)
 class PartsClaim:
-    """That twins had these records after a block, and these leaves among others; ids ascending."""
+    """Claims twins' records and some of their leaves after a block; ids ascending."""
 
     kind: ClassVar[str] = "parts"
     block: BlockProof
@@ -245,7 +245,7 @@ class OutcomeProof:
 
 @dataclass(frozen=True, slots=True)
 class BlockOutcomes:
-    """Some transactions of a block, in their order there; none shows the block alone."""
+    """Some transactions of a block, in block order. If there are none, only the block is proven."""
 
     block: BlockProof
     transactions: tuple[OutcomeProof, ...]
@@ -253,7 +253,7 @@ class BlockOutcomes:
 
 @dataclass(frozen=True, slots=True)
 class TransactionsClaim:
-    """That blocks hold these transactions, and what became of each; heights ascending."""
+    """Claims that blocks contain these transactions, with their outcomes; heights ascending."""
 
     kind: ClassVar[str] = "transactions"
     blocks: tuple[BlockOutcomes, ...]

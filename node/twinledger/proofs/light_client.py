@@ -1,9 +1,10 @@
-"""How a light client follows the ledger: from head to head, and claims under the newest of them.
+"""The checks with which a light client follows the ledger from head to head.
 
-It keeps one standing, the newest certified head it has seen with the consortium after it. A newer
-head is taken only with the consistency proof from that one, and when the witnesses that are known
-lead to those who signed it; an older head, or another one of the same size, is refused by name. A
-claim then needs no certificate of its own: it is checked under the head where the client stands.
+The client keeps one ``TrustState``: the newest certified head that it has seen, and the consortium
+after it. It accepts a newer head only with a consistency proof from that one, and only if the
+witnesses that it knows lead to those who signed. An older head, or a different head of the same
+size, is refused with a specific error. A claim then needs no certificate of its own: it is checked
+under the trusted head.
 """
 
 from __future__ import annotations
@@ -14,103 +15,111 @@ from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
 from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadAnchor, decode_claim
 from twinledger.proofs.checking.recovery import truncated
 from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.trust import TrustState, set_of
+from twinledger.proofs.checking.trust import TrustState, witnesses_of
 from twinledger.proofs.claims import Claim, HeadClaim
 from twinledger.proofs.verify import check_claim, verify
 
 
-def follow(raw: bytes, chain_id: bytes, standing: TrustState | None) -> TrustState:
-    """Where a client stands after a node has proven its newest head.
+def follow(raw: bytes, chain_id: bytes, trust: TrustState | None) -> TrustState:
+    """Verifies a node's proof of its newest head and returns the client's new trust state.
 
     Args:
-        raw: The bundle of a head, as the answer to the question from where the client stands.
-        chain_id: The chain that is meant, 32 bytes.
-        standing: Where the client stands; None when it knows only the chain.
+        raw: The bundle of a head, which the client requested from its trusted head.
+        chain_id: The expected chain, 32 bytes.
+        trust: The client's trust state; None if it knows only the chain id.
 
     Raises:
-        LedgerError: HEAD_ROLLED_BACK, HEAD_CONFLICT, or what `verify` raises.
+        LedgerError: HEAD_ROLLED_BACK, HEAD_CONFLICT, or the errors of `verify`.
     """
     bundle = Bundle.decode(raw)
     if not isinstance(bundle.claim, HeadClaim):
-        raise LedgerError(Code.PROOF_INVALID, "it proves something else than a head")
-    if standing is not None and standing.head is not None:
-        _refuse_other_ways(bundle, standing, standing.head)
-        if _says_the_same(bundle, standing.head):
-            # The witnesses signed it anew, or another quorum of them did: nothing has moved.
-            check_claim(bundle.claim, standing.head)
-            return standing
-    moved = verify(raw, chain_id, standing).trusted
-    if moved is None:
-        raise LedgerError(Code.PROOF_INVALID, "it proves something else than a head")
-    return moved
+        raise LedgerError(Code.PROOF_INVALID, "it does not prove a head")
+    if trust is not None and trust.head is not None:
+        _refuse_rollback_or_fork(bundle, trust, trust.head)
+        if _is_same_head(bundle, trust.head):
+            # The same head, signed again or by another quorum: the trust state stays as it is.
+            check_claim(bundle.claim, trust.head)
+            return trust
+    updated = verify(raw, chain_id, trust).trusted
+    if updated is None:
+        raise LedgerError(Code.PROOF_INVALID, "it does not prove a head")
+    return updated
 
 
-def check_bare_claim(raw: bytes, standing: TrustState) -> tuple[Claim, CheckedClaim]:
-    """A claim that came alone, and what it proves under the head where a client stands.
+def check_bare_claim(raw: bytes, trust: TrustState) -> tuple[Claim, CheckedClaim]:
+    """Decodes a claim that was sent without a bundle and checks it under the trusted head.
 
     Raises:
-        LedgerError: PROOF_MALFORMED, PROOF_SURPLUS, or what `check_claim` raises.
+        LedgerError: PROOF_MALFORMED, PROOF_SURPLUS, or the errors of `check_claim`.
     """
-    if standing.head is None:
+    if trust.head is None:
         raise LedgerError(Code.PROOF_NOT_ANCHORED, "no head is known")
     claim = decode_claim(raw)
-    return claim, check_claim(claim, standing.head)
+    return claim, check_claim(claim, trust.head)
 
 
-def truncation(raw: bytes, standing: TrustState) -> LedgerError | None:
-    """PROOF_TRUNCATED, when a recovery cut off the head where a client stands; None when none did.
+def truncation(raw: bytes, trust: TrustState) -> LedgerError | None:
+    """Returns a PROOF_TRUNCATED error if a recovery cut off the trusted head, otherwise None.
 
     Args:
-        raw: The bundle of a node's newest head, from genesis.
-        standing: Where the client stands.
+        raw: The bundle of a node's newest head, anchored at genesis.
+        trust: The client's trust state.
 
     Raises:
-        LedgerError: what `verify` raises.
+        LedgerError: the errors of `verify`.
     """
-    known = standing.head
-    recovery = verify(raw, standing.chain_id).recovery
-    # A bundle shows the newest recovery; what is before it stands in that one's own proof.
-    while known is not None and recovery is not None and recovery.epoch > standing.consortium.epoch:
-        if known.size > recovery.fork.size:
-            return truncated(known.height, recovery)
-        recovery = verify(recovery.fork.proof, standing.chain_id).recovery
+    trusted_head = trust.head
+    recovery = verify(raw, trust.chain_id).recovery
+    # A bundle contains only the newest recovery; earlier ones are inside that one's proof.
+    while (
+        trusted_head is not None
+        and recovery is not None
+        and recovery.epoch > trust.consortium.epoch
+    ):
+        if trusted_head.size > recovery.fork.size:
+            return truncated(trusted_head.height, recovery)
+        recovery = verify(recovery.fork.proof, trust.chain_id).recovery
     return None
 
 
-def _refuse_other_ways(bundle: Bundle, standing: TrustState, known: Checkpoint) -> None:
+def _refuse_rollback_or_fork(bundle: Bundle, trust: TrustState, trusted_head: Checkpoint) -> None:
     head = _head_of(bundle)
     match bundle.anchor:
         case GenesisAnchor():
-            # A node that is asked from a head answers from it; from genesis it proves no growth.
-            raise _rolled_back(f"it begins at genesis, not at the known size {known.size}")
-        case HeadAnchor(size=size) if size < known.size:
-            raise _rolled_back(f"it begins at size {size}, below the known size {known.size}")
-        case HeadAnchor(size=size, root=root) if size == known.size and root != known.root:
-            said = f"the node has another history below size {size} than the head that is known"
-            raise LedgerError(Code.HEAD_CONFLICT, said)
-    if head.origin != known.origin:
-        # A recovery opened another epoch, or it is another chain's: the way to it must show which.
+            # A node must answer from the trusted head; a bundle from genesis proves no growth.
+            raise _rolled_back(f"it begins at genesis, not at the known size {trusted_head.size}")
+        case HeadAnchor(size=size) if size < trusted_head.size:
+            raise _rolled_back(
+                f"it begins at size {size}, below the known size {trusted_head.size}"
+            )
+        case HeadAnchor(size=size, root=root) if (
+            size == trusted_head.size and root != trusted_head.root
+        ):
+            detail = f"the node has another history below size {size} than the head that is known"
+            raise LedgerError(Code.HEAD_CONFLICT, detail)
+    if head.origin != trusted_head.origin:
+        # Either a recovery opened another epoch, or it is another chain; `verify` decides.
         return
-    if head.size < known.size:
-        raise _rolled_back(f"it is of size {head.size}, below the known size {known.size}")
-    if head.size == known.size and head.root != known.root:
-        _check_certified(bundle.head.certificate, standing)
+    if head.size < trusted_head.size:
+        raise _rolled_back(f"it is of size {head.size}, below the known size {trusted_head.size}")
+    if head.size == trusted_head.size and head.root != trusted_head.root:
+        _check_certified(bundle.head.certificate, trust)
         raise LedgerError(Code.HEAD_CONFLICT, f"two certified heads of size {head.size}")
 
 
-def _check_certified(certificate: bytes, standing: TrustState) -> None:
-    """Checks a head of the known size."""
-    # Where its newest block changed the witnesses, those before the change certify it.
+def _check_certified(certificate: bytes, trust: TrustState) -> None:
+    """Checks the certificate of a head that has the trusted head's size."""
+    # If its newest block changed the witnesses, the previous set certifies it.
     try:
-        check_certificate(certificate, set_of(standing.consortium), standing.origin)
+        check_certificate(certificate, witnesses_of(trust.consortium), trust.origin)
     except LedgerError:
-        if standing.before is None:
+        if trust.certified_by is None:
             raise
-        check_certificate(certificate, standing.before, standing.origin)
+        check_certificate(certificate, trust.certified_by, trust.origin)
 
 
-def _says_the_same(bundle: Bundle, known: Checkpoint) -> bool:
-    return _head_of(bundle) == known and not bundle.changes and not bundle.head.consistency
+def _is_same_head(bundle: Bundle, trusted_head: Checkpoint) -> bool:
+    return _head_of(bundle) == trusted_head and not bundle.changes and not bundle.head.consistency
 
 
 def _head_of(bundle: Bundle) -> Checkpoint:

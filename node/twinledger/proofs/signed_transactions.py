@@ -1,7 +1,7 @@
-"""Signed transactions in bundles: who signed them, whatever they ask for.
+"""Reads the authors and checks the signatures of transactions in bundles.
 
-They are not judged again. The ledger has done that: a bundle shows what became of them. So a
-verifier reads operations that it does not know as well as those that it does.
+The operations are not validated again: the ledger has done that, and the bundle proves the outcome.
+So a verifier also accepts transactions with operations that it does not know.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from twinledger.v1 import transaction_pb2
 
 
 def split(raw: bytes) -> DisclosedTransaction:
-    """Body and signatures of a serialized SignedTransaction.
+    """Splits a serialized SignedTransaction into its body and its signatures.
 
     Raises:
         LedgerError: MALFORMED.
@@ -23,26 +23,26 @@ def split(raw: bytes) -> DisclosedTransaction:
     return DisclosedTransaction(message.body, tuple(message.signatures))
 
 
-def authors(shown: DisclosedTransaction) -> tuple[str, ...]:
-    """Who must have signed.
+def authors(transaction: DisclosedTransaction) -> tuple[str, ...]:
+    """Returns the names of a transaction's authors, without checking their signatures.
 
     Raises:
         LedgerError: MALFORMED.
     """
-    body = read_message(transaction_pb2.TransactionBody, shown.body, newer=True)
+    body = read_message(transaction_pb2.TransactionBody, transaction.body, newer=True)
     return tuple(author.identity for author in body.authors)
 
 
-def check(shown: DisclosedTransaction) -> tuple[str, ...]:
+def check(transaction: DisclosedTransaction) -> tuple[str, ...]:
     """Checks the signature of every author and returns their names.
 
     Raises:
         LedgerError: MALFORMED, WRONG_SIGNATURE_COUNT, BAD_SIGNATURE.
     """
-    body = read_message(transaction_pb2.TransactionBody, shown.body, newer=True)
-    if not body.authors or len(body.authors) != len(shown.signatures):
+    body = read_message(transaction_pb2.TransactionBody, transaction.body, newer=True)
+    if not body.authors or len(body.authors) != len(transaction.signatures):
         raise LedgerError(Code.WRONG_SIGNATURE_COUNT, "each author signs once")
-    message = domains.SIGN_TRANSACTION + shown.body
-    for author, signature in zip(body.authors, shown.signatures, strict=True):
+    message = domains.SIGN_TRANSACTION + transaction.body
+    for author, signature in zip(body.authors, transaction.signatures, strict=True):
         keys.verify(author.public_key, message, signature)
     return tuple(author.identity for author in body.authors)

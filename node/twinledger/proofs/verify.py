@@ -1,4 +1,4 @@
-"""The entry: verify a proof bundle, whatever its bytes are."""
+"""The entry point: verifies a proof bundle, whose bytes may be hostile."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from twinledger.proofs.bundle import (
     HeadAnchor,
     RecoveryProof,
 )
-from twinledger.proofs.checking import recovery as recovered
+from twinledger.proofs.checking import recovery as recovery_checks
 from twinledger.proofs.checking.history import check_history
 from twinledger.proofs.checking.reads import (
     check_block,
@@ -36,9 +36,9 @@ from twinledger.proofs.checking.trust import (
     TrustState,
     after_change,
     at_genesis,
-    certified_last,
+    check_final_head,
     read_consortium,
-    set_of,
+    witnesses_of,
 )
 from twinledger.proofs.checking.twins import (
     check_absent,
@@ -70,18 +70,17 @@ def verify(raw: bytes, chain_id: bytes | None = None, trusted: TrustState | None
 
     Args:
         raw: The file's bytes; they may be hostile.
-        chain_id: The chain that the proof must be of, 32 bytes; anchors a bundle that begins at
-            genesis.
-        trusted: The head that the bundle must begin at, from ``Proven.trusted`` of a head.
+        chain_id: The expected chain, 32 bytes. It anchors a bundle that begins at genesis.
+        trusted: The head at which the bundle must begin: ``Proven.trusted`` of a verified head.
 
     Raises:
         LedgerError: PROOF_MALFORMED, PROOF_SURPLUS, PROOF_NOT_ANCHORED, PROOF_WRONG_CHAIN,
             PROOF_MEMBERS, PROOF_RECOVERY, PROOF_TRUNCATED, CERTIFICATE_INVALID, QUORUM_MISSING,
-            PROOF_CONSISTENCY, PROOF_INCLUSION, or that of the claim: PROOF_STATE, PROOF_PROPERTY,
-            PROOF_HISTORY, PROOF_SILENCE, PROOF_TRANSACTION.
+            PROOF_CONSISTENCY, PROOF_INCLUSION, or the claim's own code: PROOF_STATE,
+            PROOF_PROPERTY, PROOF_HISTORY, PROOF_SILENCE, PROOF_TRANSACTION.
     """
     bundle = Bundle.decode(raw)
-    proven = _checked(bundle, _start(bundle, chain_id, trusted))
+    proven = _verify_from(bundle, _start(bundle, chain_id, trusted))
     if chain_id is None and trusted is None:
         detail = f"it is consistent, not anchored; it is of chain {proven.chain_id.hex()}"
         raise LedgerError(Code.PROOF_NOT_ANCHORED, detail)
@@ -89,43 +88,43 @@ def verify(raw: bytes, chain_id: bytes | None = None, trusted: TrustState | None
 
 
 def trusted_head(raw: bytes) -> TrustState:
-    """Where a verifier stands that trusts the head in a file: a bundle of a head, verified before.
+    """Returns the trust state for the bundle of a head that the caller has verified before.
 
-    Only what needs no trust is checked again: a bundle that began at another head cannot be
-    checked without it.
+    Only the parts that need no earlier trust are checked again: a bundle anchored at another head
+    cannot be verified without that head.
 
     Raises:
-        LedgerError: as ``verify`` does; PROOF_NOT_ANCHORED when it is no bundle of a head.
+        LedgerError: as ``verify``; PROOF_NOT_ANCHORED if the bundle does not prove a head.
     """
     bundle = Bundle.decode(raw)
     if not isinstance(bundle.claim, HeadClaim):
-        raise LedgerError(Code.PROOF_NOT_ANCHORED, "the trusted file proves no head but a claim")
+        raise LedgerError(Code.PROOF_NOT_ANCHORED, "the trusted file does not prove a head")
     if isinstance(bundle.anchor, GenesisAnchor):
-        proven = _checked(bundle, at_genesis(bundle.anchor.genesis))
+        proven = _verify_from(bundle, at_genesis(bundle.anchor.genesis))
         if proven.trusted is not None:
             return proven.trusted
-    return _taken_on_trust(bundle, bundle.claim)
+    return _assume_trusted(bundle, bundle.claim)
 
 
-def _taken_on_trust(bundle: Bundle, claim: HeadClaim) -> TrustState:
+def _assume_trusted(bundle: Bundle, claim: HeadClaim) -> TrustState:
     try:
         note = SignedNote.parse(bundle.head.certificate)
         head = Checkpoint.decode(note.text)
     except LedgerError as error:
         raise LedgerError(Code.CERTIFICATE_INVALID, error.detail) from None
-    told = check_head(claim, head)
-    consortium = read_consortium(told.header, claim.consortium)
+    checked = check_head(claim, head)
+    consortium = read_consortium(checked.header, claim.consortium)
     chain = _ORIGIN.fullmatch(head.origin)
     if chain is None or head.origin != origin_of(bytes.fromhex(chain[1]), consortium.epoch):
-        raise LedgerError(Code.CERTIFICATE_INVALID, "its origin is none of a ledger's")
+        raise LedgerError(Code.CERTIFICATE_INVALID, "its origin is not that of a ledger")
     return TrustState(bytes.fromhex(chain[1]), head, consortium)
 
 
 def check_claim(claim: Claim, head: Checkpoint) -> CheckedClaim:
-    """What a claim proves to whoever trusts the head that it is proven under.
+    """Checks a claim under a head that the caller trusts, and returns what it proves.
 
     Raises:
-        LedgerError: PROOF_INCLUSION, or the name that belongs to the claim's kind.
+        LedgerError: PROOF_INCLUSION, or the code that belongs to the claim's kind.
     """
     return _CHECKS[claim.kind](claim, head)
 
@@ -158,70 +157,71 @@ def _at_trusted(
     return trusted
 
 
-def _checked(bundle: Bundle, standing: TrustState) -> Proven:
+def _verify_from(bundle: Bundle, trust: TrustState) -> Proven:
     for change in bundle.changes:
-        standing = _after(standing, change)
-    certificate = certified_last(standing, bundle.head, changed=bool(bundle.changes))
+        trust = _follow_change(trust, change)
+    certificate = check_final_head(trust, bundle.head, changed=bool(bundle.changes))
     claim, head = bundle.claim, certificate.checkpoint
-    told = check_claim(claim, head)
-    witnesses = set_of(standing.consortium)
+    checked = check_claim(claim, head)
+    witnesses = witnesses_of(trust.consortium)
     trusted = None
     if isinstance(claim, HeadClaim):
-        trusted = _moved_on(standing, claim, told, head)
+        trusted = _advanced(trust, claim, checked, head)
     count, quorum = len(witnesses.witnesses), witnesses.quorum
     return Proven(
         claim.kind,
-        standing.chain_id,
+        trust.chain_id,
         certificate,
         count,
         quorum,
-        told,
+        checked,
         trusted,
-        standing.recovery,
+        trust.recovery,
     )
 
 
-def _after(standing: TrustState, change: ChangeProof | RecoveryProof) -> TrustState:
+def _follow_change(trust: TrustState, change: ChangeProof | RecoveryProof) -> TrustState:
     if isinstance(change, RecoveryProof):
-        return recovered.after_recovery(standing, change, head_from_genesis)
-    return after_change(standing, change)
+        return recovery_checks.after_recovery(trust, change, head_from_genesis)
+    return after_change(trust, change)
 
 
 def head_from_genesis(raw: bytes, chain_id: bytes) -> TrustState:
-    """Where a verifier stands that has verified the bundle of a head.
+    """Verifies the bundle of a head from genesis and returns the trust state at that head.
 
     Raises:
-        LedgerError: as ``verify`` does; PROOF_NOT_ANCHORED when it is no bundle of a head.
+        LedgerError: as ``verify``; PROOF_NOT_ANCHORED if the bundle does not prove a head.
     """
     trusted = verify(raw, chain_id).trusted
     if trusted is None:
-        raise LedgerError(Code.PROOF_NOT_ANCHORED, "it proves no head but a claim")
+        raise LedgerError(Code.PROOF_NOT_ANCHORED, "it does not prove a head")
     return trusted
 
 
 def at_fork(recovery: RecoveryFile) -> TrustState:
-    """Where a verifier stands that has verified, from genesis, the head a recovery goes on from.
+    """Verifies a recovery's proof of its fork from genesis and returns the trust state there.
 
     Raises:
-        LedgerError: as ``verify`` does; PROOF_RECOVERY when it goes on from another head.
+        LedgerError: as ``verify``; PROOF_RECOVERY if the proof is of another head than the fork.
     """
-    return recovered.at_fork(recovery, head_from_genesis)
+    return recovery_checks.at_fork(recovery, head_from_genesis)
 
 
 def verify_recovery(raw: bytes, chain_id: bytes) -> TrustState:
-    """Where a verifier stands that has verified a complete recovery file.
+    """Verifies a complete recovery file and returns the trust state of the new epoch.
 
     Raises:
         LedgerError: PROOF_RECOVERY.
     """
-    return recovered.opened_by(raw, chain_id, head_from_genesis)
+    return recovery_checks.opened_by(raw, chain_id, head_from_genesis)
 
 
 def check_head_not_truncated(raw: bytes, recovery: bytes, chain_id: bytes) -> None:
-    """Refuses the bundle of a head that a recovery cut off, also when it begins at another head.
+    """Refuses the bundle of a head that a recovery cut off, if it is anchored at another head.
 
-    As a client keeps the newest one that it followed to: what it began at need not be known, for
-    the recovery brings the witnesses of its fork, and they certified more than that.
+    Such a bundle is what a client stores of the newest head that it has followed. Its anchor need
+    not be known: the recovery supplies the witnesses at its fork, and it is enough that they
+    certified a larger head. For other bundles use `verify` and `check_not_truncated`.
 
     Args:
         raw: The bundle. It is ignored if it begins at genesis or does not prove a head.
@@ -237,21 +237,21 @@ def check_head_not_truncated(raw: bytes, recovery: bytes, chain_id: bytes) -> No
     opened = verify_recovery(recovery, chain_id)
     if opened.recovery is None:
         return
-    at = at_fork(opened.recovery)
-    witnesses = set_of(at.consortium)
+    fork = at_fork(opened.recovery)
+    witnesses = witnesses_of(fork.consortium)
     changes = [each.certificate for each in bundle.changes if isinstance(each, ChangeProof)]
-    for shown in (*changes, bundle.head.certificate):
+    for note in (*changes, bundle.head.certificate):
         try:
-            certificate = check_certificate(_for_later(shown, witnesses), witnesses, at.origin)
+            certificate = check_certificate(_for_witnesses(note, witnesses), witnesses, fork.origin)
         except LedgerError:
-            continue  # by others: it says nothing of the fork
-        recovered.check_not_truncated(certificate.checkpoint.height, certificate, opened)
+            continue  # signed by other witnesses, so it proves nothing about the fork
+        recovery_checks.check_not_truncated(certificate.checkpoint.height, certificate, opened)
 
 
-def _for_later(certificate: bytes, witnesses: WitnessSet) -> bytes:
-    """A certificate that was made for those who know other witnesses, for who knows these.
+def _for_witnesses(certificate: bytes, witnesses: WitnessSet) -> bytes:
+    """Rewrites a certificate that was made for other witnesses, for a verifier that knows these.
 
-    Of members that have no seat among these, as who was admitted later, the lines are left out.
+    The lines of members without a seat in this set, such as those admitted later, are left out.
 
     Raises:
         LedgerError: MALFORMED.
@@ -262,22 +262,22 @@ def _for_later(certificate: bytes, witnesses: WitnessSet) -> bytes:
             seat = seat_of(witnesses, line.name)
         except LedgerError:
             continue
-        made = Cosignature.of_line(line, seat.public_key)
-        chain = later_part(made.endorsements, seat.public_key, seat.admin_keys)
-        lines.append(replace(made, endorsements=chain).line(seat.public_key))
+        cosignature = Cosignature.of_line(line, seat.public_key)
+        chain = later_part(cosignature.endorsements, seat.public_key, seat.admin_keys)
+        lines.append(replace(cosignature, endorsements=chain).line(seat.public_key))
     return encode_note(note.text, lines)
 
 
-def _moved_on(
-    standing: TrustState, claim: HeadClaim, told: CheckedClaim, head: Checkpoint
+def _advanced(
+    trust: TrustState, claim: HeadClaim, checked: CheckedClaim, head: Checkpoint
 ) -> TrustState:
-    """Where a verifier stands that has verified a head."""
-    consortium = read_consortium(told.header, claim.consortium)
-    # The newest block itself may have changed the set; the one before it certified that.
-    passed = consortium.set_number - standing.consortium.set_number
-    if passed not in (0, 1) or consortium.epoch != standing.consortium.epoch:
+    """Returns the trust state at a head that was just verified."""
+    consortium = read_consortium(checked.header, claim.consortium)
+    # The newest block itself may have changed the set; the previous set certified that block.
+    passed = consortium.set_number - trust.consortium.set_number
+    if passed not in (0, 1) or consortium.epoch != trust.consortium.epoch:
         raise LedgerError(Code.PROOF_MEMBERS, "a change of the witnesses is missing")
-    if head == standing.head:
-        return standing  # with the witnesses that certified it, which may not be those after it
-    before = set_of(standing.consortium)
-    return replace(standing, head=head, consortium=consortium, before=before)
+    if head == trust.head:
+        return trust  # it keeps the set that certified it, which may differ from the next
+    certifying = witnesses_of(trust.consortium)
+    return replace(trust, head=head, consortium=consortium, certified_by=certifying)

@@ -180,7 +180,7 @@ def certified_by_all(found: World) -> bytes:
 
 def test_a_bundle_of_another_claim_is_no_trusted_head():
     claim = world().builder().twin_claim(PUMP)
-    with refused(Code.PROOF_NOT_ANCHORED, "proves no head"):
+    with refused(Code.PROOF_NOT_ANCHORED, "does not prove a head"):
         trusted_head(world().builder().bundle(claim))
 
 

@@ -1,17 +1,18 @@
-"""How a node comes to certified heads: what it signs, what it gathers, and whom it suspects.
+"""The state machine with which a node signs heads, certifies them and detects double signing.
 
-What it is for: every member's node signs the head of every height, gathers what the others sign,
-and makes a certificate of the newest head that a quorum signed. What two signatures of one key
-prove against it becomes evidence.
+Every member's node signs the head of every height, collects the other witnesses' cosignatures, and
+makes a certificate of the newest head that a quorum signed. Two conflicting signatures of one key
+become evidence against that key.
 
-What it never does: read or write, look at a clock, send, wait. It takes executed heads, received
-cosignatures, what was found valid, and the time; it returns what to sign, check, ask and keep. The
-checks themselves are values that any thread can run.
+This package never does I/O, reads a clock or waits. Its inputs are executed headers, received
+cosignatures, the results of signature checks, and the time. Its outputs say what to sign, check,
+request and store. Signature checks are plain values that any thread can run. The driver is
+``node.certifying.heads``.
 
-Read in this order: ``roots`` (the heads this node executed), ``signing`` (the signing rule),
-``gathering`` (from cosignatures to certificates), ``suspicions`` (from suspicion to evidence),
-``keeper``, which joins them, and ``restoring``, which puts it together after a start. The running
-node's ``heads`` is the edge that does what this says.
+Read in this order: ``own_heads`` (the heads that this node executed), ``signing`` (the signing
+rule), ``claims`` (unchecked cosignatures), ``gathering`` (from cosignatures to certificates),
+``suspicions`` (from suspicion to evidence), ``keeper`` (joins these parts), ``restoring`` (rebuilds
+them at start-up).
 """
 
 from twinledger.consortium.heads.claims import Check, Purpose

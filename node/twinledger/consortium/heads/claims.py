@@ -1,7 +1,7 @@
-"""The heads that witnesses claim to have signed, unchecked: of each witness the largest.
+"""Claims, which are cosignatures that have not been checked yet, and the jobs that check them.
 
-A node that catches up hears of every head long before it has executed its block, so nothing here
-may look at all that is kept for each claim that comes.
+Only the largest heads of each witness are kept. A node that is catching up receives every head long
+before it has executed the block, so adding a claim must never scan all stored claims.
 """
 
 from __future__ import annotations
@@ -15,53 +15,53 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.evidence import Claim
 
 MAX_CLAIMS: Final = 1_024
-"""Heads of one witness that stay when it claims more than twice as many: the largest."""
+"""When a witness claims more than twice this many heads, only this many stay: the largest."""
 
 Head = tuple[int, bytes]
-"""Size and root."""
+"""The size and the root of a head."""
 
 
 def head_of(claim: Claim) -> Head:
-    """The head that a claim is of."""
+    """Returns the head that a claim is about."""
     return claim.signed.checkpoint.size, claim.signed.checkpoint.root
 
 
 class Claims:
-    """The claims of all witnesses, found by witness or by size."""
+    """The claims of all witnesses, indexed by witness and by size."""
 
     def __init__(self, *, one_of_a_size: bool = False) -> None:
-        """With ``one_of_a_size`` a witness's claim takes the place of any other of its size."""
+        """With ``one_of_a_size``, a claim replaces any other of the same witness and size."""
         self._one_of_a_size = one_of_a_size
         self._by_key: dict[bytes, dict[Head, Claim]] = {}
         self._by_size: dict[int, dict[bytes, dict[bytes, Claim]]] = {}
-        """Size, root, public key."""
+        """The claims by size, then root, then public key."""
 
     def add(self, claim: Claim, spared: int | None) -> None:
-        """Keeps a claim, instead of an earlier one of the same head.
+        """Stores a claim, replacing the witness's earlier claim of the same head.
 
-        Of a witness that claims too many the smallest heads are dropped, but not those of the
-        spared size. They are dropped many at a time, so that a claim costs no search.
+        If the witness has too many claims, its smallest heads are dropped, except those of the size
+        ``spared``. Many are dropped at once, so that most calls need no search.
         """
         size, root = head_of(claim)
-        kept = self._by_key.setdefault(claim.public_key, {})
+        by_head = self._by_key.setdefault(claim.public_key, {})
         if self._one_of_a_size:
             for claims in self.of_size(size).values():
                 if claim.public_key in claims:
                     self.drop(claims[claim.public_key])
                     break
-        kept[size, root] = claim
+        by_head[size, root] = claim
         self._by_size.setdefault(size, {}).setdefault(root, {})[claim.public_key] = claim
-        if len(kept) > 2 * MAX_CLAIMS:
-            for head in sorted(head for head in kept if head[0] != spared)[:-MAX_CLAIMS]:
-                self.drop(kept[head])
+        if len(by_head) > 2 * MAX_CLAIMS:
+            for head in sorted(head for head in by_head if head[0] != spared)[:-MAX_CLAIMS]:
+                self.drop(by_head[head])
 
     def drop(self, claim: Claim) -> None:
-        """Forgets a claim, if it is still the one kept of its head."""
+        """Removes a claim, unless another claim of the same head has replaced it."""
         size, root = head_of(claim)
-        kept = self._by_key.get(claim.public_key, {})
-        if kept.get((size, root)) != claim:
+        by_head = self._by_key.get(claim.public_key, {})
+        if by_head.get((size, root)) != claim:
             return
-        del kept[size, root]
+        del by_head[size, root]
         roots = self._by_size[size]
         del roots[root][claim.public_key]
         if not roots[root]:
@@ -70,58 +70,58 @@ class Claims:
             del self._by_size[size]
 
     def forget_below(self, size: int) -> None:
-        """Drops all heads of smaller sizes."""
+        """Removes the claims of all heads smaller than ``size``."""
         for below in [each for each in self._by_size if each < size]:
             for root, claims in self._by_size.pop(below).items():
                 for key in claims:
                     del self._by_key[key][below, root]
 
     def get(self, public_key: bytes, head: Head) -> Claim | None:
-        """What a witness claimed of a head."""
+        """Returns a witness's claim of a head, if there is one."""
         return self._by_key.get(public_key, {}).get(head)
 
     def of_size(self, size: int) -> Mapping[bytes, Mapping[bytes, Claim]]:
-        """The claims of one size, by root and by public key."""
+        """Returns the claims of one size, by root and then by public key."""
         return self._by_size.get(size, {})
 
     def up_to(self, size: int) -> Iterator[tuple[Head, Mapping[bytes, Claim]]]:
-        """The claims by head and public key, of this size at most."""
+        """Yields each head of at most this size, with its claims by public key."""
         for each in [each for each in self._by_size if each <= size]:
             for root, claims in self._by_size[each].items():
                 yield (each, root), claims
 
     def by_witness(self) -> Iterator[tuple[bytes, Mapping[Head, Claim]]]:
-        """Public key and claims of every witness that claimed anything."""
+        """Yields the public key and the claims of every witness that has made a claim."""
         yield from self._by_key.items()
 
 
 class Purpose(Enum):
-    """Why signatures are checked."""
+    """The reason for checking signatures."""
 
     CERTIFY = auto()
-    """A quorum claims one head."""
-    LOOK = auto()
-    """Something about single witnesses is worth knowing for certain."""
+    """A quorum claims one head, so valid signatures would make a certificate."""
+    INSPECT = auto()
+    """Single claims must be checked before they are passed on or used as evidence."""
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """Claims to be checked.
+    """A batch of claims to be checked. Any thread can run it.
 
     Attributes:
-        purpose: What for.
-        claims: The claims; those of CERTIFY are all of one head.
+        purpose: The reason for the check.
+        claims: The claims. For CERTIFY they are all about the same head.
     """
 
     purpose: Purpose
     claims: tuple[Claim, ...]
 
     def run(self) -> tuple[bool, ...]:
-        """Whether each claim is true; some 60 microseconds for each."""
-        return tuple([_holds(claim) for claim in self.claims])
+        """Returns whether each claim's signature is valid. Takes about 60 microseconds a claim."""
+        return tuple([_is_valid(claim) for claim in self.claims])
 
 
-def _holds(claim: Claim) -> bool:
+def _is_valid(claim: Claim) -> bool:
     try:
         claim.check()
     except LedgerError:

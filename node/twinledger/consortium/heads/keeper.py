@@ -1,7 +1,7 @@
-"""Everything a node knows and owes about heads, in one state machine.
+"""The state machine that joins signing, gathering and suspicions.
 
-The driver gives it executed headers, what peers send, and what came of checks; it asks ``signing``
-what to sign, ``next_check`` what to check, and acts on what ``Findings`` says.
+The driver feeds it executed headers, the peers' cosignatures and the results of checks. It asks
+``signing`` what to sign and ``next_check`` what to check, and acts on the returned ``Findings``.
 """
 
 from __future__ import annotations
@@ -20,23 +20,23 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import Cosignature
 from twinledger.ledger.heads.evidence import Claim, Evidence, SignedHead
 
-MAX_LOOKS: Final = 256
-"""Claims that wait to be looked at; more are dropped, and come again when witnesses sign again."""
-LOOKS_AT_ONCE: Final = 32
+MAX_QUEUED_INSPECTIONS: Final = 256
+"""The most claims that wait for inspection. Dropped ones return when witnesses sign again."""
+INSPECTIONS_AT_ONCE: Final = 32
 
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    """What came of a step, for the driver to keep and tell.
+    """The results of one step, for the driver to store and report.
 
     Attributes:
-        certificate: A new one of this node's own head, to be kept.
-        changes_witnesses: Whether it is of the head at which the witnesses changed: the first, or
-            one with more signatures.
-        contrary: A certificate of another head than this node's own at its size: the node must
-            stop.
-        evidence: New evidence, to be kept.
-        suspects: Names of those that turned out to have signed another branch.
+        certificate: A new certificate of this node's own head, to be stored.
+        changes_witnesses: Whether that certificate is of a head at which the witnesses changed, and
+            is either the first one or has more signatures.
+        contrary: A certificate of a head that differs from this node's own head of that size. The
+            node must stop.
+        evidence: New evidence, to be stored.
+        suspects: The names of witnesses newly seen to have signed another branch.
     """
 
     certificate: Certificate | None = None
@@ -47,26 +47,26 @@ class Findings:
 
 
 class HeadKeeper:
-    """The state machine of one node."""
+    """One node's state machine for heads."""
 
     def __init__(self, own: OwnHeads, signing: Signing, gathering: Gathering) -> None:
-        """Each part as it was restored from what is kept on the disk."""
+        """Joins the parts, each as it was restored from disk."""
         self.own = own
         self.signing = signing
         self.gathering = gathering
         self.suspicions = Suspicions(own)
         self.suspicions.follow(gathering.latest)
-        self._looks: dict[tuple[bytes, Checkpoint], Claim] = {}
+        self._to_inspect: dict[tuple[bytes, Checkpoint], Claim] = {}
 
-    # What happened.
+    # Inputs.
 
     def executed(self, header: bytes, following: WitnessSet | None = None) -> Findings:
-        """Takes the next header; ``following`` is the new set when its block changed the witnesses.
+        """Adds the next executed header. ``following`` is the new set if the witnesses changed.
 
-        After a restart a certificate may be of a head that only now is executed again.
+        After a restart, the stored certificate may be of a head that is only now executed again.
 
         Raises:
-            LedgerError: DIVERGED, when this node had signed another head of this size.
+            LedgerError: DIVERGED if this node had signed another head of this size.
         """
         head = self.own.add(header)
         if following is not None:
@@ -76,50 +76,57 @@ class HeadKeeper:
             self.signing.check_own()
         for claim in self.gathering.claims(head.size):
             if self.own.differs(claim.signed.checkpoint):
-                self._look(claim)
+                self._inspect(claim)
         certificate = self.gathering.certificate
         if certificate is not None and certificate.checkpoint.size == head.size:
             return Findings(contrary=certificate if certificate.checkpoint != head else None)
         return Findings()
 
-    def signed(self, made: Iterable[tuple[Checkpoint, Cosignature]], public_key: bytes) -> Findings:
-        """Takes this node's own cosignatures, sizes ascending, their mark being synced.
+    def signed(
+        self, cosigned: Iterable[tuple[Checkpoint, Cosignature]], public_key: bytes
+    ) -> Findings:
+        """Records this node's own cosignatures, sizes ascending, after the signing mark was synced.
 
-        Its key before may have signed another history, on a disk that was lost.
+        This can yield evidence: the node's previous key may have signed another history, on a disk
+        that was lost.
         """
-        pairs = tuple(made)
+        pairs = tuple(cosigned)
         self.signing.note(tuple(head for head, _ in pairs))
         claims = [Claim(public_key, SignedHead(*pair)) for pair in pairs]
         for claim in claims:
             self.gathering.claim(claim)
         return Findings(evidence=self._note(claims))
 
-    def received(self, heads: Iterable[SignedHead], speaker: str, *, leads: bool = False) -> None:
-        """Takes what a peer sent; ``speaker`` is the witness that the peer is.
+    def received(self, heads: Iterable[SignedHead], sender: str, *, leads: bool = False) -> None:
+        """Records the signed heads that a peer sent.
 
-        One that ``leads`` passes on what makes a certificate.
+        Args:
+            heads: The peer's own signed heads, and those that it passes on.
+            sender: The peer's witness name.
+            leads: Whether the peer is the leader, which passes on cosignatures for certificates.
         """
         for head in heads:
             name = head.cosignature.name
             if head.checkpoint.origin != self.own.origin:
                 continue
-            before = self.gathering.key_before(name)
-            if before is not None and self._may_convict(claim := Claim(before, head)):
-                self._look(claim)
-            # While its key changes, which of the two signed shows when the claims are checked.
+            previous = self.gathering.previous_key(name)
+            if previous is not None and self._may_convict(claim := Claim(previous, head)):
+                self._inspect(claim)
+            # During a key change, only the signature check shows which of the two keys signed.
             for witness in self.gathering.named(name):
                 claim = Claim(witness.public_key, head)
-                if name == speaker:
+                if name == sender:
                     self.gathering.claim(claim)
                 counts = leads and self.gathering.claim(claim, passed_on=True)
-                if not (counts or name == speaker) or self._may_convict(claim):
-                    self._look(claim)
+                if not (counts or name == sender) or self._may_convict(claim):
+                    self._inspect(claim)
 
     def learned(self, certificate: Certificate) -> Findings:
-        """Takes a certificate of a change of the witnesses that was checked elsewhere.
+        """Accepts a certificate of a change of the witnesses that the caller has checked.
 
-        One after the other: whoever skips one would keep none of it for proofs. So while blocks are
-        executed again, those that come too early are left, and asked for once more.
+        Changes must be accepted in order, because a skipped one would be missing from proofs. So
+        while blocks are executed again, certificates that arrive too early are ignored and
+        requested again later.
         """
         size = certificate.checkpoint.size
         if size != self.gathering.barrier or size > self.own.size:
@@ -127,53 +134,55 @@ class HeadKeeper:
         return self._accept(certificate)
 
     def idle(self) -> None:
-        """Has the newest claim of every witness looked at, so that it can be passed on."""
+        """Queues every witness's newest claim for inspection, so that it can be passed on."""
         for claim in self.gathering.newest_claims():
-            self._look(claim)
+            self._inspect(claim)
 
-    # What to do.
+    # Work for the driver, and its results.
 
     def next_check(self) -> Check | None:
-        """The signatures to check next; None when there are none."""
+        """Returns the signatures to check next, or None if there are none."""
         ready = self.gathering.ready()
         if ready is not None:
             return ready
-        taken = [self._looks.pop(place) for place in list(self._looks)[:LOOKS_AT_ONCE]]
-        if taken:
-            return Check(Purpose.LOOK, tuple(taken))
+        batch = [self._to_inspect.pop(key) for key in list(self._to_inspect)[:INSPECTIONS_AT_ONCE]]
+        if batch:
+            return Check(Purpose.INSPECT, tuple(batch))
         return self.gathering.ready_as_passed_on()
 
     def checked(self, check: Check, valid: tuple[bool, ...]) -> Findings:
-        """Takes what came of a check."""
-        held = [claim for claim, holds in zip(check.claims, valid, strict=True) if holds]
+        """Processes the result of a check."""
+        genuine = [claim for claim, is_valid in zip(check.claims, valid, strict=True) if is_valid]
         suspects = self.suspicions.suspects
-        evidence = self._note(held)
-        fresh = [claim for claim in held if claim.public_key in self.suspicions.suspects - suspects]
+        evidence = self._note(genuine)
+        fresh = [
+            claim for claim in genuine if claim.public_key in self.suspicions.suspects - suspects
+        ]
         if fresh:
-            self._look_at_suspects()
-        found = self._certify(check, valid) if check.purpose is Purpose.CERTIFY else Findings()
+            self._inspect_suspects()
+        findings = self._certify(check, valid) if check.purpose is Purpose.CERTIFY else Findings()
         return Findings(
-            certificate=found.certificate,
-            changes_witnesses=found.changes_witnesses,
-            contrary=found.contrary,
+            certificate=findings.certificate,
+            changes_witnesses=findings.changes_witnesses,
+            contrary=findings.contrary,
             evidence=evidence,
             suspects=tuple(claim.name for claim in fresh),
         )
 
     def answered(
-        self, question: Question, root_within: bytes, way: tuple[bytes, ...]
+        self, question: Question, root_within: bytes, path: tuple[bytes, ...]
     ) -> Evidence | None:
-        """Takes an answer to a question of ``suspicions``; returns new evidence, if any."""
-        return self.suspicions.answer(question, root_within, way)
+        """Processes the answer to a question of ``suspicions``; returns new evidence, if any."""
+        return self.suspicions.answer(question, root_within, path)
 
     def _note(self, checked: Iterable[Claim]) -> tuple[Evidence, ...]:
-        """Takes heads that their keys signed; returns new evidence."""
-        found = [self.suspicions.note(claim.public_key, claim.signed) for claim in checked]
-        return tuple(each for each in found if each is not None)
+        """Records claims whose signatures are valid; returns new evidence."""
+        evidence = [self.suspicions.note(claim.public_key, claim.signed) for claim in checked]
+        return tuple(each for each in evidence if each is not None)
 
     def _certify(self, check: Check, valid: tuple[bool, ...]) -> Findings:
         if check.claims[0].signed.checkpoint.size < self.gathering.size:
-            return Findings()  # a certificate of a larger head was learned meanwhile
+            return Findings()  # a larger head was certified meanwhile
         certificate = self.gathering.certified(check.claims, valid)
         return Findings() if certificate is None else self._accept(certificate)
 
@@ -185,23 +194,23 @@ class HeadKeeper:
         self.gathering.resume(certificate)
         return Findings(certificate=certificate, changes_witnesses=changes)
 
-    def _look(self, claim: Claim) -> None:
-        """Puts a claim where it waits; one of a height not executed yet will come again."""
+    def _inspect(self, claim: Claim) -> None:
+        """Queues a claim for inspection. One above the executed size is ignored; it will recur."""
         head, key = claim.signed.checkpoint, claim.public_key
         if head.size > self.own.size or self.suspicions.seen.get(key) == claim.signed:
             return
         if self.own.differs(head) and self.suspicions.knows_enough_of(key):
             return
-        if len(self._looks) < MAX_LOOKS:
-            self._looks[key, head] = claim
+        if len(self._to_inspect) < MAX_QUEUED_INSPECTIONS:
+            self._to_inspect[key, head] = claim
 
     def _may_convict(self, claim: Claim) -> bool:
-        """Whether it is of another branch than this node's, or by somebody who signed on one."""
+        """Returns whether a claim is of another branch, or its signer has signed another branch."""
         differs = self.own.differs(claim.signed.checkpoint)
         return differs or self.suspicions.would_convict(claim.public_key)
 
-    def _look_at_suspects(self) -> None:
-        """A new suspect's newest word on this node's own branch may convict it."""
+    def _inspect_suspects(self) -> None:
+        """Queues the suspects' newest claims on this node's branch, which may convict them."""
         for claim in self.gathering.newest_claims():
             if self.suspicions.would_convict(claim.public_key):
-                self._look(claim)
+                self._inspect(claim)

@@ -1,4 +1,4 @@
-"""The heads that this node executed: the newest ones at hand, all others from the history tree."""
+"""The heads that this node executed: the newest from memory, all others from the history tree."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from twinledger.ledger.trees.history_tree import HistoryReader, Place, root
 from twinledger.ledger.trees.merkle import leaf_hash, node_hash
 
 KEPT_ROOTS: Final = 4_096
-"""Of the newest sizes; the heads of others rarely concern older ones."""
+"""How many of the newest roots stay in memory. Other witnesses rarely send older heads."""
 
 
 class OwnHeads:
-    """The heads of one log, one for each size, as this node has them."""
+    """This node's heads of one log, one for each size."""
 
     def __init__(self, origin: str, history: HistoryReader, size: int) -> None:
-        """``history`` must hold the leaves of ``size`` and, before ``add``, one more each time."""
+        """``history`` must contain ``size`` leaves, and one more before each call of ``add``."""
         self.origin = origin
         self.history = history
         self.size = size
@@ -25,25 +25,25 @@ class OwnHeads:
         self._roots: dict[int, bytes] = {}
 
     def add(self, header: bytes) -> Checkpoint:
-        """The head that ends at the next header, the one of height ``size``."""
+        """Appends the header of height ``size`` and returns the head that ends at it."""
         _append(self._edge, leaf_hash(header))
         self.size += 1
-        found = self._roots[self.size] = _fold(self._edge)
+        new_root = self._roots[self.size] = _fold(self._edge)
         self._roots.pop(self.size - KEPT_ROOTS, None)
-        return Checkpoint(self.origin, self.size, found)
+        return Checkpoint(self.origin, self.size, new_root)
 
     def head(self, size: int) -> Checkpoint:
-        """The head of a size up to this node's own."""
-        invariant(0 < size <= self.size, "a head is asked for that was executed")
+        """Returns the head of a size that this node has executed."""
+        invariant(0 < size <= self.size, "only executed heads are asked for")
         return Checkpoint(self.origin, size, self._roots.get(size) or root(self.history, size))
 
     def differs(self, head: Checkpoint) -> bool:
-        """Whether this node executed the size of a head and has another root there."""
+        """Returns whether this node has executed a head's size and got another root."""
         return head.size <= self.size and self.head(head.size).root != head.root
 
 
 def _right_edge(history: HistoryReader, size: int) -> list[tuple[int, bytes]]:
-    """The complete subtrees that make a tree of this size, with their levels, largest first."""
+    """Returns level and hash of the complete subtrees of a tree of this size, largest first."""
     edge, start = [], 0
     for level in reversed(range(size.bit_length())):
         if size >> level & 1:
@@ -53,15 +53,15 @@ def _right_edge(history: HistoryReader, size: int) -> list[tuple[int, bytes]]:
 
 
 def _append(edge: list[tuple[int, bytes]], leaf: bytes) -> None:
-    level, found = 0, leaf
+    level, node = 0, leaf
     while edge and edge[-1][0] == level:
-        found = node_hash(edge.pop()[1], found)
+        node = node_hash(edge.pop()[1], node)
         level += 1
-    edge.append((level, found))
+    edge.append((level, node))
 
 
 def _fold(edge: list[tuple[int, bytes]]) -> bytes:
-    found = edge[-1][1]
+    node = edge[-1][1]
     for _, left in reversed(edge[:-1]):
-        found = node_hash(left, found)
-    return found
+        node = node_hash(left, node)
+    return node

@@ -1,4 +1,4 @@
-"""Puts the state machine together from what a node finds on its disk when it starts."""
+"""Rebuilds the state machine from disk when a node starts."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from twinledger.ledger.heads.evidence import Evidence, SignedHead
 
 @dataclass(frozen=True, slots=True)
 class StoredHeads:
-    """What a node kept.
+    """The data about heads that a node has on disk.
 
     Attributes:
-        signed: The newest head it ever signed.
+        signed: The newest head that it ever signed.
         endorsed: Finds endorsements in the newest state that the node executed.
-        first: The witnesses before the first of these changes.
-        changes: (size, the set after it) for each change of the witnesses, ascending. Those before
-            the last one that is certified may be left out.
-        change_certificates: By size, the certificates of those changes that have one.
+        first: The witnesses before the first of ``changes``.
+        changes: (size, the set after it) for each change of the witnesses, ascending. Changes
+            before the last certified one may be left out.
+        change_certificates: The certificates of those changes that have one, by size.
         newest: The newest certificate.
-        seen: The newest head of each witness key that was checked.
-        evidence: What convicts witnesses, each checked when it was found.
+        seen: The newest checked head of each witness key.
+        evidence: Evidence against witnesses, which was checked before it was stored.
     """
 
     signed: Checkpoint | None
@@ -41,51 +41,52 @@ class StoredHeads:
     evidence: Iterable[Evidence] = ()
 
 
-def restore(own: OwnHeads, kept: StoredHeads, now_us: Callable[[], int]) -> HeadKeeper:
-    """The state machine as it was.
+def restore(own: OwnHeads, stored: StoredHeads, now_us: Callable[[], int]) -> HeadKeeper:
+    """Returns the state machine as it was before the node stopped.
 
-    A certificate that does not hold is left out: others have it, or the head is signed again.
+    An invalid certificate is ignored: other nodes have it, or the head will be signed again.
 
     Raises:
-        LedgerError: DIVERGED, when another head was signed than is executed.
+        LedgerError: DIVERGED if the signed head differs from the executed one.
     """
-    certified = kept.change_certificates
-    gathering = Gathering(own, kept.endorsed, now_us, kept.first, kept.changes)
-    for size, _ in kept.changes:
+    certified = stored.change_certificates
+    gathering = Gathering(own, stored.endorsed, now_us, stored.first, stored.changes)
+    for size, _ in stored.changes:
         certificate = _checked(certified.get(size), gathering.witnesses, own.origin)
         if certificate is None:
             break
         gathering.resume(certificate)
-    if kept.newest is not None:
-        _resume_newest(gathering, kept, kept.newest, own.origin)
-    keeper = HeadKeeper(own, Signing(own, kept.signed), gathering)
-    keeper.suspicions.restore(kept.seen, kept.evidence)
+    if stored.newest is not None:
+        _resume_newest(gathering, stored, stored.newest, own.origin)
+    keeper = HeadKeeper(own, Signing(own, stored.signed), gathering)
+    keeper.suspicions.restore(stored.seen, stored.evidence)
     return keeper
 
 
 def _checked(raw: bytes | None, witnesses: WitnessSet, origin: str) -> Certificate | None:
-    """A certificate that was kept, if it holds."""
+    """Returns a stored certificate, or None if it is missing or invalid."""
     try:
         return None if raw is None else check_certificate(raw, witnesses, origin)
     except LedgerError:
         return None
 
 
-def _resume_newest(gathering: Gathering, kept: StoredHeads, newest: bytes, origin: str) -> None:
-    """Goes on from the newest certificate, if it is above that of the last change and holds.
+def _resume_newest(gathering: Gathering, stored: StoredHeads, newest: bytes, origin: str) -> None:
+    """Continues from the newest certificate, if it is valid and above that of the last change.
 
-    It is written at leisure, and that of a change at once: a crash may leave an older one.
+    The newest certificate is written lazily and that of a change at once, so after a crash the
+    "newest" may be the older of the two.
     """
     try:
         size = head_of(newest).size
     except LedgerError:
         return
-    certificate = _checked(newest, _witnesses_before(kept, size), origin)
+    certificate = _checked(newest, _witnesses_before(stored, size), origin)
     if certificate is not None and gathering.size < size <= (gathering.barrier or size):
         gathering.resume(certificate)
 
 
-def _witnesses_before(kept: StoredHeads, size: int) -> WitnessSet:
-    """The set that certifies the head of a size."""
-    following = [witnesses for changed, witnesses in kept.changes if changed < size]
-    return following[-1] if following else kept.first
+def _witnesses_before(stored: StoredHeads, size: int) -> WitnessSet:
+    """Returns the set that certifies the head of a size."""
+    following = [witnesses for changed, witnesses in stored.changes if changed < size]
+    return following[-1] if following else stored.first

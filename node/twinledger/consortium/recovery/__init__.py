@@ -1,14 +1,14 @@
-"""Recovery: how a consortium that lost its quorum for good goes on, in a new epoch.
+"""Recovery: how a consortium that lost its quorum of nodes for good continues in a new epoch.
 
-What it is for: when too many nodes are gone to order or to certify anything, the *members* still
-have a quorum: their admins. A certificate quorum of them signs one file, which goes on from the
-newest certified head that any survivor has, with fresh nodes and fresh keys. The file becomes the
-first block of the new epoch, and every node checks it again from its own state.
+When too many nodes are gone to order or certify anything, the *members* still have a quorum: their
+admins. A certificate quorum of them signs one file. It continues from the newest certified head
+that any surviving node has (the fork), with new nodes and new keys. The file becomes the first
+block of the new epoch, and every node checks it again against its own state.
 
-What it never does: go on with fewer signatures (that is a new genesis), with a node or a key that
-was there before, or without saying what may be lost.
+A recovery is never accepted with fewer signatures (that needs a new genesis), with a node or a key
+that was used before, or without stating which heights may be lost.
 
-Read in this order: ``statement`` (what a survivor says of itself), ``file`` (what the admins sign),
-``judging`` (whether it holds, by the consortium at the fork), ``opening`` (what it makes of the
-state), ``conflict`` (who signed two recoveries of one epoch).
+Read in this order: ``statement`` (a surviving node's report), ``file`` (the file that the admins
+sign), ``judging`` (validation against the consortium at the fork), ``opening`` (the effect on the
+state).
 """

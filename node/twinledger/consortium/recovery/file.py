@@ -1,8 +1,8 @@
-"""The recovery file: what a certificate quorum of the members signs, one admin for each.
+"""The recovery file, which a certificate quorum of the members signs, one admin for each.
 
-It is drafted by one, added to by every survivor and every member that brings a node, and then goes
-round to be signed, like a genesis file. It is complete when exactly a quorum has signed: whoever
-applies it applies the same bytes. Signatures are checked by ``judging``, with the admins' keys.
+One member drafts it, and every survivor and every member that brings a node adds to it. Then it is
+passed around for signing, like a genesis file. It is complete when exactly a quorum has signed, so
+that every node applies the same bytes. ``judging`` checks the signatures against the admins' keys.
 """
 
 from __future__ import annotations
@@ -26,15 +26,17 @@ from twinledger.ledger.transaction import Signer
 
 FORMAT: Final = 1
 MAX_BYTES: Final = 4 << 20
-"""It holds a proof, and in that the recovery before. With the ids of all nodes that were removed it
-has to fit one message between nodes."""
+"""The largest recovery file. It contains a proof, which contains the previous recovery.
+
+Together with the ids of all removed nodes it must fit into one message between nodes.
+"""
 _JSON: Final = StrictJson(Code.RECOVERY_INVALID)
 _FIELDS: Final = ("format", "chain_id", "epoch", "fork", "may_be_lost", "statements", "members")
 
 
 @dataclass(frozen=True, slots=True)
 class Fork:
-    """The block that the new epoch goes on from.
+    """The block from which the new epoch continues.
 
     Attributes:
         height: Its height; the new epoch's first block is the next one.
@@ -50,23 +52,23 @@ class Fork:
 
     @property
     def size(self) -> int:
-        """The size of the head that ends at it."""
+        """The size of the head that ends at this block."""
         return self.height + 1
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveryFile:
-    """A recovery file that was read; its parts belong together, its signatures are not checked.
+    """A parsed recovery file. Its parts are consistent, but its signatures are not checked.
 
     Attributes:
         raw: The file's bytes.
-        body: What of them is agreed on, without the signatures.
-        signatures: Who signed, in the order of names.
-        chain_id: The chain that goes on, 32 bytes.
-        epoch: The epoch that begins, at least 1.
-        fork: Where it begins.
-        statements: What the survivors say, by node id.
-        members: Who brings a fresh node, by member.
+        body: The signed part: the bytes without the signatures.
+        signatures: The signature lines, ordered by name.
+        chain_id: The chain that is recovered, 32 bytes.
+        epoch: The new epoch, at least 1.
+        fork: The block from which the new epoch continues.
+        statements: The survivors' statements, ordered by node id.
+        members: The join files of the members that bring a new node, ordered by member.
     """
 
     raw: bytes
@@ -80,7 +82,7 @@ class RecoveryFile:
 
     @property
     def id(self) -> bytes:
-        """The body's hash, 32 bytes: what people compare before they sign."""
+        """The hash of the body, 32 bytes. Admins compare it before they sign."""
         return domains.domain_hash(domains.RECOVERY, self.body)
 
     @property
@@ -94,17 +96,17 @@ class RecoveryFile:
         return tuple(IdentityName(line.name) for line in self.signatures)
 
     def with_signature(self, signer: Signer) -> RecoveryFile:
-        """The file with an admin's signature added; whether it counts, ``judging`` says."""
+        """Returns the file with an admin's signature added; ``judging`` decides if it counts."""
         line = SignatureLine(signer.identity, signer.key.sign(signed_bytes(self.id)))
         return RecoveryFile.parse(SignedFile(self.body, self.signatures).with_line(line).encode())
 
     @classmethod
     def parse(cls, raw: bytes) -> RecoveryFile:
-        """Reads a recovery file.
+        """Parses a recovery file.
 
         Raises:
             LedgerError: RECOVERY_INVALID, saying what is wrong and where; STATEMENT_INVALID or
-                JOIN_INVALID for what it holds.
+                JOIN_INVALID for an embedded file.
         """
         file = SignedFile.parse(raw, Code.RECOVERY_INVALID, MAX_BYTES)
         twice = doubled([line.name for line in file.lines])
@@ -113,7 +115,7 @@ class RecoveryFile:
         content = _JSON.fields(_JSON.load(file.body), "the file", _FIELDS)
         if _JSON.whole(content["format"], "format", 0, INT_MAX) != FORMAT:
             raise _JSON.refusal(f"this version reads format {FORMAT}")
-        found = cls(
+        recovery = cls(
             raw,
             file.body,
             file.lines,
@@ -123,8 +125,8 @@ class RecoveryFile:
             _read_statements(content["statements"]),
             _read_members(content["members"]),
         )
-        _check_whole(found, content["may_be_lost"])
-        return found
+        _check_consistent(recovery, content["may_be_lost"])
+        return recovery
 
 
 def draft(
@@ -134,10 +136,10 @@ def draft(
     statements: Sequence[SignedStatement],
     members: Sequence[JoinFile],
 ) -> RecoveryFile:
-    """Writes a recovery file that nobody has signed.
+    """Returns an unsigned recovery file.
 
     Raises:
-        LedgerError: RECOVERY_INVALID when the parts do not belong together.
+        LedgerError: RECOVERY_INVALID if the parts are inconsistent.
     """
     ordered = sorted(statements, key=lambda each: each.statement.node_id)
     lost = lost_heights(fork.height, ordered)
@@ -161,31 +163,33 @@ def draft(
 
 
 def lost_heights(fork: int, statements: Sequence[SignedStatement]) -> range:
-    """The heights above the fork that some survivor knows of as committed or signed."""
+    """Returns the heights above the fork that some survivor knows to be committed or signed."""
     return range(fork + 1, max((each.statement.reaches for each in statements), default=fork) + 1)
 
 
 def newest_certified(statements: Sequence[SignedStatement]) -> StatedHead | None:
-    """The newest head that a survivor has a certificate of."""
+    """Returns the newest head for which any survivor has a certificate."""
     heads = [head for each in statements if (head := each.statement.certified) is not None]
     return max(heads, key=lambda head: head.size, default=None)
 
 
 def signed_bytes(recovery_id: bytes) -> bytes:
-    """What the admins sign."""
+    """Returns the message that the admins sign."""
     return domains.SIGN_RECOVERY + recovery_id
 
 
-def _check_whole(found: RecoveryFile, lost: Any) -> None:
-    """The parts belong together: one chain, one epoch, the newest head, and what is lost above."""
-    for each in found.statements:
-        said = each.statement
-        if (said.chain_id, said.epoch) != (found.chain_id, found.epoch - 1):
-            raise _JSON.refusal(f"the statement of {said.node_id} is of another chain or epoch")
-    newest = newest_certified(found.statements)
-    if newest is None or (newest.size, newest.root) != (found.fork.size, found.fork.root):
+def _check_consistent(recovery: RecoveryFile, lost: Any) -> None:
+    """Checks that chain, epoch, fork and lost heights all agree with the statements."""
+    for each in recovery.statements:
+        statement = each.statement
+        if (statement.chain_id, statement.epoch) != (recovery.chain_id, recovery.epoch - 1):
+            raise _JSON.refusal(
+                f"the statement of {statement.node_id} is of another chain or epoch"
+            )
+    newest = newest_certified(recovery.statements)
+    if newest is None or (newest.size, newest.root) != (recovery.fork.size, recovery.fork.root):
         raise _JSON.refusal("it does not go on from the newest certified head of its survivors")
-    if lost != _lost_content(found.may_be_lost):
+    if lost != _lost_content(recovery.may_be_lost):
         raise _JSON.refusal("may_be_lost is not what follows from the statements")
 
 
@@ -204,21 +208,21 @@ def _read_fork(value: Any) -> Fork:
 
 
 def _read_statements(value: Any) -> tuple[SignedStatement, ...]:
-    found = tuple(
+    statements = tuple(
         SignedStatement.parse(_text(each, f"statements[{i}]"))
         for i, each in enumerate(_JSON.items(value, "statements"))
     )
-    _check_ascending([each.statement.node_id for each in found], "statements")
-    return found
+    _check_ascending([each.statement.node_id for each in statements], "statements")
+    return statements
 
 
 def _read_members(value: Any) -> tuple[JoinFile, ...]:
-    found = tuple(
+    members = tuple(
         JoinFile.parse(_text(each, f"members[{i}]"))
         for i, each in enumerate(_JSON.items(value, "members"))
     )
-    _check_ascending([each.member.name for each in found], "members")
-    return found
+    _check_ascending([each.member.name for each in members], "members")
+    return members
 
 
 def _text(value: Any, where: str) -> bytes:
@@ -227,6 +231,6 @@ def _text(value: Any, where: str) -> bytes:
     return value.encode()
 
 
-def _check_ascending(found: Sequence[str], where: str) -> None:
-    if list(found) != sorted(set(found)):
+def _check_ascending(values: Sequence[str], where: str) -> None:
+    if list(values) != sorted(set(values)):
         raise LedgerError(Code.RECOVERY_INVALID, f"{where} are not ascending, each once")

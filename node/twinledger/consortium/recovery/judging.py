@@ -1,7 +1,8 @@
-"""Whether a recovery holds: by the consortium exactly after the fork, and nothing else.
+"""Validates a recovery against the consortium exactly after the fork, and against nothing else.
 
-A certificate quorum of the members must have signed, one admin for each: two groups of members can
-then not both recover, for two such quorums share a member, and its admin's two signatures name it.
+A certificate quorum of the members must have signed, one admin for each. Any two such quorums share
+a member, so two groups cannot both recover unnoticed: two complete recoveries of one epoch always
+expose a member that signed both, unless the members changed between their forks.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ def judge(recovery: RecoveryFile, consortium: Consortium, chain_id: bytes) -> Co
     Args:
         recovery: The file.
         consortium: The consortium exactly after the fork's block.
-        chain_id: The chain that the consortium is of.
+        chain_id: The id of that consortium's chain.
 
     Raises:
         LedgerError: WRONG_CHAIN, RECOVERY_INVALID, STATEMENT_INVALID, RECOVERY_SIGNER,
             RECOVERY_QUORUM, RECOVERY_SEALED; NODE_ID_USED, KEY_USED, MEMBER_CONFLICT,
-            QUORUM_IMPOSSIBLE for the fresh nodes.
+            QUORUM_IMPOSSIBLE for the new nodes.
     """
     after = judge_content(recovery, consortium, chain_id)
     signed, needed = len(signers(recovery, consortium)), witness_set(consortium).quorum
@@ -42,10 +43,10 @@ def judge(recovery: RecoveryFile, consortium: Consortium, chain_id: bytes) -> Co
 
 
 def judge_content(recovery: RecoveryFile, consortium: Consortium, chain_id: bytes) -> Consortium:
-    """The same for a file that has not all its signatures yet.
+    """Checks a recovery like ``judge``, but does not count its signatures.
 
     Raises:
-        LedgerError: as ``judge``, but for RECOVERY_QUORUM and RECOVERY_SEALED.
+        LedgerError: as ``judge``, except for too few or too many signatures.
     """
     if recovery.chain_id != chain_id:
         raise LedgerError(Code.WRONG_CHAIN, f"the recovery is of {recovery.chain_id.hex()}")
@@ -54,44 +55,44 @@ def judge_content(recovery: RecoveryFile, consortium: Consortium, chain_id: byte
         raise LedgerError(Code.RECOVERY_INVALID, detail)
     for each in recovery.statements:
         each.check(consortium.member(each.statement.member))
-    after = _opened(recovery, consortium)
+    after = _new_consortium(recovery, consortium)
     signers(recovery, consortium)
     return after
 
 
 def signers(recovery: RecoveryFile, consortium: Consortium) -> frozenset[MemberName]:
-    """The members whose admins signed, each signature checked.
+    """Checks every signature and returns the members whose admins signed.
 
     Raises:
-        LedgerError: RECOVERY_SIGNER for whoever does not speak for a witness's member, or twice
-            for one; RECOVERY_INVALID for a signature that does not fit.
+        LedgerError: RECOVERY_SIGNER if a signer is not an admin of a witness's member, or two
+            admins of one member signed; RECOVERY_INVALID for an invalid signature.
     """
-    witnesses, found = {each.member for each in witness_set(consortium).witnesses}, set()
+    witnesses, members = {each.member for each in witness_set(consortium).witnesses}, set()
     for line in recovery.signatures:
         member = MemberName(line.name.partition("/")[0])
         public_key = _admin_keys(consortium, member).get(IdentityName(line.name))
         if public_key is None or member not in witnesses:
             detail = f"{names.shown(line.name)} is no admin of a member that certified the fork"
             raise LedgerError(Code.RECOVERY_SIGNER, detail)
-        if member in found:
+        if member in members:
             raise LedgerError(Code.RECOVERY_SIGNER, f"two admins of {member} signed")
         try:
             keys.verify(public_key, signed_bytes(recovery.id), line.signature)
         except LedgerError:
             detail = f"the signature of {line.name} does not fit it"
             raise LedgerError(Code.RECOVERY_INVALID, detail) from None
-        found.add(member)
-    return frozenset(found)
+        members.add(member)
+    return frozenset(members)
 
 
 def missing(recovery: RecoveryFile, consortium: Consortium) -> int:
-    """How many members must still sign."""
+    """Returns how many more members must sign."""
     return witness_set(consortium).quorum - len(signers(recovery, consortium))
 
 
-def _opened(recovery: RecoveryFile, consortium: Consortium) -> Consortium:
-    """The consortium of the new epoch: who brings a node has it and votes, others have none."""
-    brought = {each.member.name: _fresh(each, consortium) for each in recovery.members}
+def _new_consortium(recovery: RecoveryFile, consortium: Consortium) -> Consortium:
+    """Returns the new epoch's consortium, in which only members that bring a node have one."""
+    brought = {each.member.name: _new_node(each, consortium) for each in recovery.members}
     members = tuple(
         replace(member, nodes=(brought[member.name],) if member.name in brought else ())
         for member in consortium.members
@@ -112,8 +113,8 @@ def _opened(recovery: RecoveryFile, consortium: Consortium) -> Consortium:
     return after
 
 
-def _fresh(join: JoinFile, consortium: Consortium) -> Node:
-    """The node that a member brings: nothing in it was there before."""
+def _new_node(join: JoinFile, consortium: Consortium) -> Node:
+    """Returns the node that a member brings, after checking that its id and keys are new."""
     joining, (node,) = join.member, join.member.nodes
     member = consortium.member(joining.name)
     if member is None or not set(joining.admins) <= set(member.admins):
@@ -141,15 +142,15 @@ def _admin_keys(consortium: Consortium, name: MemberName) -> dict[IdentityName, 
 def double_signers(
     one: tuple[RecoveryFile, Consortium], other: tuple[RecoveryFile, Consortium]
 ) -> tuple[MemberName, ...]:
-    """The members that signed two recoveries of one epoch of one chain, by name.
+    """Returns the members that signed two recoveries of the same chain and epoch, sorted.
 
     Args:
-        one: A recovery with the consortium at its fork.
-        other: Another one with that at its own.
+        one: A recovery, with the consortium at its fork.
+        other: Another recovery, with the consortium at its own fork.
 
     Raises:
-        LedgerError: RECOVERY_INVALID when they are no two recoveries of one epoch; what is wrong
-            with a signature.
+        LedgerError: RECOVERY_INVALID if they are not two different recoveries of one epoch; the
+            errors of ``signers``.
     """
     first, second = one[0], other[0]
     if (first.chain_id, first.epoch) != (second.chain_id, second.epoch):

@@ -1,8 +1,7 @@
-"""What a survivor says of itself: how far its log reaches, and the newest heads it has.
+"""A surviving node's statement: how far its log reaches, and the newest heads that it has.
 
-A signed file that travels inside the recovery file. The node's log key signs it where the keys are
-still there, else an admin of its member: either answers for it. The witness key does not; it
-cosigns heads and nothing else.
+It is a signed file that is embedded in the recovery file. The node's log key signs it if that key
+still exists, otherwise an admin of its member. The witness key never does: it signs only heads.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ _FIELDS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class StatedHead:
-    """A head as a survivor names it: the size of the history tree, and its root (32 bytes)."""
+    """A head in a statement: the size of the history tree, and its root (32 bytes)."""
 
     size: int
     root: bytes
@@ -54,12 +53,12 @@ class Statement:
     Attributes:
         chain_id: The chain, 32 bytes.
         epoch: The epoch that ended.
-        member: Whose node it is.
+        member: The node's member.
         node_id: The node.
         log_height: The newest height that is durable in its log.
-        committed_height: The newest that it knows to be committed.
+        committed_height: The newest height that it knows to be committed.
         signed: The newest head that its witness key signed, if any.
-        certified: The newest head that it has a certificate of, if any.
+        certified: The newest head for which it has a certificate, if any.
     """
 
     chain_id: bytes
@@ -78,7 +77,7 @@ class Statement:
         return max(self.committed_height, *heads, 0)
 
     def encode(self) -> bytes:
-        """The body that is signed."""
+        """Returns the body that is signed."""
         content = {
             "format": FORMAT,
             "chain_id": self.chain_id.hex(),
@@ -95,12 +94,12 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class SignedStatement:
-    """A statement with its signatures, which are checked by the member's record.
+    """A statement with its signatures.
 
     Attributes:
         raw: The file's bytes.
-        statement: What it says.
-        file: Its body and its lines.
+        statement: The parsed body.
+        file: The body and the signature lines.
     """
 
     raw: bytes
@@ -109,7 +108,7 @@ class SignedStatement:
 
     @classmethod
     def parse(cls, raw: bytes) -> SignedStatement:
-        """Reads a statement; who signed it is for ``check``.
+        """Parses a statement. ``check`` verifies its signatures.
 
         Raises:
             LedgerError: STATEMENT_INVALID, saying what is wrong and where.
@@ -120,7 +119,7 @@ class SignedStatement:
         return cls(raw, _read(file.body), file)
 
     def check(self, member: Member | None) -> None:
-        """Holds the signatures against the member's record at the fork.
+        """Checks the signatures against the member's record at the fork.
 
         Raises:
             LedgerError: STATEMENT_INVALID.
@@ -138,7 +137,7 @@ class SignedStatement:
 
 
 def build_statement(statement: Statement, signers: Mapping[str, MessageSigner]) -> bytes:
-    """Writes a statement, signed by the names of its lines: LOG_LINE, or an admin's full name."""
+    """Returns a signed statement. ``signers`` is keyed by LOG_LINE or an admin's full name."""
     body = statement.encode()
     lines = (SignatureLine(name, key.sign(signed_bytes(body))) for name, key in signers.items())
     raw = SignedFile(body, sorted_lines(lines)).encode()
@@ -147,7 +146,7 @@ def build_statement(statement: Statement, signers: Mapping[str, MessageSigner]) 
 
 
 def signed_bytes(body: bytes) -> bytes:
-    """What is signed."""
+    """Returns the message that the signers sign."""
     return domains.SIGN_STATEMENT + body
 
 

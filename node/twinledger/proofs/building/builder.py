@@ -1,7 +1,7 @@
-"""Making bundles from what a node keeps: its chain, and its book of certificates.
+"""Builds bundles from a node's chain and its certificates.
 
 A bundle is proven under the newest certified head. All reads must come from one snapshot of the
-chain, taken after the certificate was read, so that the chain holds what it certifies.
+chain, taken after the certificate was read, so that the snapshot contains the certified head.
 """
 
 from __future__ import annotations
@@ -45,21 +45,21 @@ from twinledger.twins.tree import TwinLeaf
 
 @dataclass(frozen=True, slots=True)
 class _Opened:
-    """A recovery to show, and the size of the head that it goes on from."""
+    """A recovery to include in a bundle, and the size of the head at its fork."""
 
-    shown: RecoveryProof
+    proof: RecoveryProof
     size: int
 
 
 @dataclass(frozen=True)
 class Builder:
-    """Builds bundles.
+    """Builds claims and bundles from one snapshot of the chain.
 
     Attributes:
-        chain: A snapshot of the chain.
-        paths: Chooses the changes of the witnesses that are shown.
+        chain: The snapshot.
+        paths: Chooses the changes of the witnesses that a bundle includes.
         certificate: The newest certificate, read before the snapshot was taken.
-        under_size: The size of the certified head that claims are made under; 0: of the newest.
+        under_size: The size of the certified head that claims are made under; 0 for the newest.
     """
 
     chain: ProvenChain
@@ -77,7 +77,7 @@ class Builder:
         """The size of the head that claims are made under.
 
         Raises:
-            LedgerError: HEIGHT_NOT_REACHED when no head of that size or a greater is certified.
+            LedgerError: HEIGHT_NOT_REACHED if no head of at least that size is certified.
         """
         newest = self.head.size
         if self.under_size > newest:
@@ -86,16 +86,16 @@ class Builder:
         return self.under_size or newest
 
     def bundle(self, claim: Claim, trusted_size: int = 0) -> bytes:
-        """The file that proves a claim.
+        """Returns the bundle file that proves a claim.
 
         Args:
-            claim: One that this builder made.
-            trusted_size: The size of the head that the verifier trusts; 0 begins at genesis.
+            claim: A claim that was made with this builder.
+            trusted_size: The size of the head that the verifier trusts; 0 anchors at genesis.
 
         Raises:
-            LedgerError: HEIGHT_NOT_REACHED when that size is not certified yet; PROOF_TOO_LARGE;
-                NOT_CERTIFIED when the certificate of a change has not reached this node yet; what
-                the chain raises.
+            LedgerError: HEIGHT_NOT_REACHED if that size is not certified yet; PROOF_TOO_LARGE;
+                NOT_CERTIFIED if the certificate of a change has not reached this node yet; the
+                chain's errors.
         """
         head = self.head
         if trusted_size > head.size:
@@ -103,82 +103,87 @@ class Builder:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
         anchor = self._anchor(trusted_size)
         opened = self._recovery(trusted_size)
-        changes, before = self._changes(trusted_size, head.size, opened)
-        shown = HeadProof(self.certificate, self._consistency(before, head.size))
-        raw = Bundle(anchor, (*(each.shown for each in opened), *changes), shown, claim).encode()
+        changes, previous = self._changes(trusted_size, head.size, opened)
+        head_proof = HeadProof(self.certificate, self._consistency(previous, head.size))
+        raw = Bundle(
+            anchor, (*(each.proof for each in opened), *changes), head_proof, claim
+        ).encode()
         if len(raw) > MAX_BYTES:
             raise too_large()
         return raw
 
     def head_claim(self) -> HeadClaim:
-        """The head itself, and the consortium after it."""
+        """Returns the claim of the head itself and of the consortium after it."""
         height = self.size - 1
         record = self.chain.state(CONSORTIUM_KEY, height).value
         return HeadClaim(self.block(height), record or b"")
 
     def twin_claim(self, twin_id: TwinId, height: int | None = None) -> TwinClaim:
-        """A whole twin after a block, the newest certified one by default.
+        """Returns the claim of a whole twin after a block, by default the newest certified one.
 
         Raises:
             LedgerError: TWIN_NOT_FOUND, HEIGHT_NOT_REACHED, PRUNED.
         """
-        at = self.certified(height)
-        found = self.chain.twin(twin_id, at)
-        return TwinClaim(twin_id, self._twin(twin_id, found.twin, at), disclosed(found.leaves))
+        height = self.certified(height)
+        whole = self.chain.twin(twin_id, height)
+        return TwinClaim(twin_id, self._twin(twin_id, whole.twin, height), disclosed(whole.leaves))
 
     def property_claim(
         self, twin_id: TwinId, key: bytes, height: int | None = None
     ) -> PropertyClaim:
-        """What a twin has at one key, or that it has nothing there.
+        """Returns the claim of a twin's leaf at one key, or of its absence.
 
         Raises:
             LedgerError: TWIN_NOT_FOUND, HEIGHT_NOT_REACHED, PRUNED.
         """
-        at = self.certified(height)
-        found = self.chain.twin_property(twin_id, key, at)
-        twin = self._twin(twin_id, found.twin, at)
-        leaf = None if found.leaf is None else DisclosedLeaf(*found.leaf)
-        proof = b"" if found.proof is None else found.proof.encode()
+        height = self.certified(height)
+        part = self.chain.twin_property(twin_id, key, height)
+        twin = self._twin(twin_id, part.twin, height)
+        leaf = None if part.leaf is None else DisclosedLeaf(*part.leaf)
+        proof = b"" if part.proof is None else part.proof.encode()
         return PropertyClaim(twin_id, twin, key, leaf, proof)
 
     def absent_claim(self, twin_id: TwinId, height: int | None = None) -> AbsentClaim:
-        """That there is no such twin.
+        """Returns the claim that a twin does not exist.
 
         Raises:
             LedgerError: TWIN_EXISTS, HEIGHT_NOT_REACHED, PRUNED.
         """
-        at = self.certified(height)
-        found = self.chain.state(twin_key(twin_id), at)
-        if found.value is not None:
+        height = self.certified(height)
+        entry = self.chain.state(twin_key(twin_id), height)
+        if entry.value is not None:
             raise LedgerError(Code.TWIN_EXISTS, twin_id)
-        return AbsentClaim(twin_id, self.block(at), found.proof.encode())
+        return AbsentClaim(twin_id, self.block(height), entry.proof.encode())
 
     def silence_claim(self, twin_id: TwinId, first: int, last: int | None) -> SilenceClaim:
-        """That a twin had no update after one block until another.
+        """Returns the claim that a twin had no update after block ``first`` up to block ``last``.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND, HEIGHT_NOT_REACHED, PRUNED, BAD_REQUEST; PROOF_SILENCE when
-                it was updated.
+            LedgerError: TWIN_NOT_FOUND, HEIGHT_NOT_REACHED, PRUNED, BAD_REQUEST; PROOF_SILENCE if
+                the twin was updated.
         """
         until = self.certified(last)
         if not first < until:
             raise LedgerError(Code.BAD_REQUEST, "the first height lies before the last")
         heights = (self.certified(first), until)
-        shown = [self._twin(twin_id, self.chain.state(twin_key(twin_id), at), at) for at in heights]
-        if shown[0].record != shown[1].record:
+        twins = [
+            self._twin(twin_id, self.chain.state(twin_key(twin_id), height), height)
+            for height in heights
+        ]
+        if twins[0].record != twins[1].record:
             raise LedgerError(Code.PROOF_SILENCE, f"{twin_id} was updated in between")
-        return SilenceClaim(twin_id, *shown)
+        return SilenceClaim(twin_id, *twins)
 
     def block(self, height: int) -> BlockProof:
-        """A block's header with its path in the certified head."""
-        way = self.chain.inclusion(height, self.size)
-        return BlockProof(self.chain.header_bytes(height), encode_way(way))
+        """Returns a block's header with its inclusion path in the certified head."""
+        path = self.chain.inclusion(height, self.size)
+        return BlockProof(self.chain.header_bytes(height), encode_way(path))
 
     def certified(self, height: int | None) -> int:
-        """The height of a claim.
+        """Returns a height if it is certified, or the newest certified height for None.
 
         Raises:
-            LedgerError: HEIGHT_NOT_REACHED, when no certified head holds it yet.
+            LedgerError: HEIGHT_NOT_REACHED if no certified head includes that height yet.
         """
         newest = self.size - 1
         if height is None:
@@ -188,10 +193,10 @@ class Builder:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
         return height
 
-    def _twin(self, twin_id: TwinId, found: ProvenState, height: int) -> TwinProof:
-        if found.value is None or found.proof.end is not End.LEAF:
+    def _twin(self, twin_id: TwinId, entry: ProvenState, height: int) -> TwinProof:
+        if entry.value is None or entry.proof.end is not End.LEAF:
             raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
-        return TwinProof(self.block(height), found.value, found.proof.encode())
+        return TwinProof(self.block(height), entry.value, entry.proof.encode())
 
     def _anchor(self, trusted_size: int) -> GenesisAnchor | HeadAnchor:
         if trusted_size:
@@ -199,9 +204,9 @@ class Builder:
         return GenesisAnchor(self.paths.genesis)
 
     def _recovery(self, trusted_size: int) -> tuple[_Opened, ...]:
-        """The recovery between the anchor and the head, and the size where it leads to.
+        """Returns the recovery between the anchor and the head, if there is one.
 
-        The newest one is enough: it brings its own proof from genesis of what was before.
+        The newest recovery is enough: it contains its own proof, from genesis, of all earlier ones.
         """
         epoch = epoch_of(self.head.origin)
         record = self.chain.state(recovery_key(epoch), self.head.height).value if epoch else None
@@ -211,32 +216,32 @@ class Builder:
         size = recovery.fork.size
         if trusted_size > size:
             return ()
-        shown = RecoveryProof(recovery.raw, self._consistency(trusted_size, size))
-        return (_Opened(shown, size),)
+        proof = RecoveryProof(recovery.raw, self._consistency(trusted_size, size))
+        return (_Opened(proof, size),)
 
     def _changes(
         self, after: int, until: int, opened: Sequence[_Opened]
     ) -> tuple[tuple[ChangeProof, ...], int]:
-        """The changes of the witnesses that lead from one size to another, and the last one's size.
+        """Returns the changes of the witnesses between two sizes, and the size of the last one.
 
-        The block that opened an epoch is none of them: its recovery stands for it.
+        The block that opened an epoch is not among them: its recovery takes that role.
         """
-        changes, before = list[ChangeProof](), after
+        changes, previous = list[ChangeProof](), after
         for each in opened:
-            before, after = each.size, each.size + 1
+            previous, after = each.size, each.size + 1
         for change in self.paths.between(after, until):
-            changes.append(self._change(before, change))
-            before = change.size
-        return tuple(changes), before
+            changes.append(self._change(previous, change))
+            previous = change.size
+        return tuple(changes), previous
 
-    def _change(self, before: int, change: CertifiedChange) -> ChangeProof:
+    def _change(self, previous: int, change: CertifiedChange) -> ChangeProof:
         height = change.size - 1
         return ChangeProof(
             self.chain.header_bytes(height),
             encode_way(self.chain.inclusion(height, change.size)),
             change.record,
             change.certificate,
-            self._consistency(before, change.size),
+            self._consistency(previous, change.size),
         )
 
     def _consistency(self, first: int, second: int) -> bytes:
@@ -244,10 +249,10 @@ class Builder:
 
 
 def disclosed(leaves: Sequence[TwinLeaf]) -> tuple[DisclosedLeaf, ...]:
-    """Leaves of a twin's tree as a bundle shows them."""
+    """Returns leaves of a twin's tree in the form and order that a bundle needs."""
     return tuple([DisclosedLeaf(*leaf) for leaf in sorted(leaves)])
 
 
 def too_large() -> LedgerError:
-    """The refusal of what would not fit a bundle."""
+    """Returns the error for a proof that does not fit into a bundle."""
     return LedgerError(Code.PROOF_TOO_LARGE, f"at most {MAX_BYTES} bytes")

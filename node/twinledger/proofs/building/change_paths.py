@@ -1,10 +1,10 @@
-"""Which changes of the witnesses a bundle shows: as few as lead from its anchor to its head.
+"""Chooses the fewest changes of the witnesses that lead from a bundle's anchor to its head.
 
-A verifier takes any later change whose head a quorum of the witnesses that it knows has signed. So
-changes are left out over which enough of the witnesses kept their keys: all changes of admins, for
-one. Where too few kept them, endorsements lead from the keys that the verifier knows to those that
-signed. The newest change is always shown, because the head after it may be certified by anybody who
-is a witness by then.
+A verifier accepts any later change whose head was signed by a quorum of the witnesses that it
+knows. So a change can be skipped if enough witnesses kept their keys across it; every change of
+admins is such a change. If too few kept their keys, endorsements lead from the keys that the
+verifier knows to the keys that signed. The newest change is always included, because the head after
+it may be certified by any of the witnesses of that time.
 """
 
 from __future__ import annotations
@@ -32,21 +32,21 @@ from twinledger.ledger.heads.note import SignedNote
 from twinledger.proofs.building.sources import Certificates
 
 _EARLIEST_MAX: Final = 8_192
-"""Remembered sizes from which a verifier can go on to a change."""
+"""The size of the cache of the earliest sizes from which a verifier can reach a change."""
 _STEPS_MAX: Final = 512
-"""Remembered steps, each with a certificate: most verifiers begin at genesis and need the same."""
+"""The size of the cache of steps. Most verifiers begin at genesis and need the same ones."""
 _SETS_MAX: Final = 64
-"""Remembered sets of witnesses, and certificates that were read."""
+"""The size of the caches of witness sets and of parsed certificates."""
 
 
 @dataclass(frozen=True, slots=True)
 class CertifiedChange:
-    """A change of the witnesses that a bundle shows.
+    """A change of the witnesses to include in a bundle.
 
     Attributes:
         size: The size of the head that ends at the block of the change.
-        record: The consortium's record after it.
-        certificate: The head's, for a verifier that stands at the change before in the bundle.
+        record: The consortium's record after that block.
+        certificate: That head's certificate, for a verifier at the bundle's previous change.
     """
 
     size: int
@@ -56,21 +56,21 @@ class CertifiedChange:
 
 @dataclass(frozen=True, slots=True)
 class _Era:
-    """A set of witnesses, and the size of the head at which it came to be; 0 at genesis."""
+    """A set of witnesses, and the size of the head at which it came into force; 0 at genesis."""
 
     begun: int
     witnesses: WitnessSet
 
 
 @dataclass(frozen=True, slots=True)
-class _Signed:
-    """The certificate of a change.
+class _ParsedCertificate:
+    """The parsed certificate of a change.
 
     Attributes:
-        raw: The note.
-        era: When the witnesses that had to sign it came to be.
+        raw: The signed note.
+        era: The size at which the witnesses that had to sign it came into force.
         checkpoint: The head.
-        cosignatures: By the keys that made them.
+        cosignatures: The cosignatures, by the keys that made them.
     """
 
     raw: bytes
@@ -80,7 +80,7 @@ class _Signed:
 
 
 class ChangePaths:
-    """Chooses the changes to show, and remembers its choices. Any thread may use it."""
+    """Chooses the changes to include, and caches its choices. Thread-safe."""
 
     def __init__(
         self,
@@ -88,13 +88,13 @@ class ChangePaths:
         genesis: bytes,
         endorsed: Callable[[bytes], Endorsement | None],
     ) -> None:
-        """Begins without choices.
+        """Starts with empty caches.
 
         Args:
             book: The node's certificates.
             genesis: The genesis body.
-            endorsed: Finds endorsements, as `find_endorsement` does, in a state that is no older
-                than the heads to be proven.
+            endorsed: Finds endorsements, as `find_endorsement` does, in a state that is at least as
+                new as the heads to be proven.
         """
         self.genesis = genesis
         self._book = book
@@ -105,96 +105,95 @@ class ChangePaths:
         self._step = lru_cache(_STEPS_MAX)(self._find_step)
 
     def between(self, after: int, until: int) -> tuple[CertifiedChange, ...]:
-        """Returns the changes to show, sizes ascending.
+        """Returns the changes to include, sizes ascending.
 
         Args:
-            after: The size of the head that the verifier trusts; 0 at genesis. Behind a recovery,
-                the size of the first head of its epoch.
+            after: The size of the head that the verifier trusts; 0 at genesis. After a recovery,
+                the size of the first head of the new epoch.
             until: The size of the head to be proven.
 
         Raises:
-            LedgerError: NOT_CERTIFIED when this node lacks the certificate of a change.
+            LedgerError: NOT_CERTIFIED if this node lacks the certificate of a change.
         """
         changes, trusted = list[CertifiedChange](), self._era(after).begun
         size, record = self._book.newest_members(until - 1)
         while size > trusted:
-            before, certificate = self._step(size, self._certificate(size), trusted)
+            previous, certificate = self._step(size, self._certificate(size), trusted)
             changes.append(CertifiedChange(size, record, certificate))
-            size, record = self._book.newest_members(before)
+            size, record = self._book.newest_members(previous)
         return tuple(reversed(changes))
 
     def _find_step(self, size: int, raw: bytes, trusted: int) -> tuple[int, bytes]:
-        """Finds from where a verifier goes on to a change, as early as it can.
+        """Finds the earliest point from which a verifier can reach a change in one step.
 
         Args:
-            size: Of the change.
+            size: The size of the change.
             raw: Its certificate.
-            trusted: When the witnesses came to be that the verifier knows to begin with.
+            trusted: The size at which the witnesses that the verifier starts with came into force.
 
         Returns:
-            The size of an earlier change, or `trusted`, and the certificate for who stands there.
+            The size of an earlier change, or `trusted`, and the certificate for a verifier there.
         """
-        signed, before = self._signed(size, raw), trusted
-        certificate = self._shown(signed, self._era(trusted))
+        signed, previous = self._signed(size, raw), trusted
+        certificate = self._certificate_for(signed, self._era(trusted))
         if certificate is None:
             newest = self._book.newest_change(size - 1)
-            before = self._earliest(size, raw, 0, newest)
-            if before <= trusted:  # only in between does the quorum need more of them
-                before = self._earliest(size, raw, trusted, newest)
-            if before > trusted:
-                certificate = self._shown(signed, self._era(before))
+            previous = self._earliest(size, raw, 0, newest)
+            if previous <= trusted:  # then only the sets in between have too high a quorum
+                previous = self._earliest(size, raw, trusted, newest)
+            if previous > trusted:
+                certificate = self._certificate_for(signed, self._era(previous))
         if certificate is None:
             raise _missing(signed.era)
-        return before, certificate
+        return previous, certificate
 
     def _find_earliest(self, size: int, raw: bytes, above: int, newest: int) -> int:
-        """Finds the earliest certified change from which a verifier can go on to a later one.
+        """Finds the earliest certified change from which a verifier can reach a later one.
 
-        A key that has left never comes back, and more endorsements lead to a key from further back.
-        So a change from which too few signatures count has none before it from which more do. Only
-        where the quorum was changed may that miss one.
+        The search is binary. A key that has left never returns, and the further back, the more
+        endorsements are needed to reach a key. So if too few signatures count from one change, no
+        more count from any earlier one. Only a change of the quorum can make the search miss one.
 
         Args:
-            size: Of the later change.
+            size: The size of the later change.
             raw: Its certificate.
-            above: Only changes above this size count.
-            newest: The size of the newest certified change before it.
+            above: Only changes above this size are considered.
+            newest: The size of the newest certified change before the later one.
 
         Returns:
-            The size of the earlier change; `newest` also when there is none.
+            The size of the earlier change; `newest` also if there is none.
         """
         signed, low, high, stride = self._signed(size, raw), above, newest, 1
         while high - low > 1:
-            # The nearest first: where somebody changes its key all the time, no other will do.
+            # Try the nearest first: if a member changes its key all the time, no other will do.
             middle, stride = max(high - stride, (low + high) // 2), 2 * stride
             candidate = self._book.newest_change(middle)
-            if candidate > low and self._shown(signed, self._era(candidate)) is not None:
+            if candidate > low and self._certificate_for(signed, self._era(candidate)) is not None:
                 high = candidate
             else:
                 low = middle
         return high
 
-    def _shown(self, signed: _Signed, era: _Era) -> bytes | None:
-        """Returns a certificate for a verifier that knows the witnesses of a time.
+    def _certificate_for(self, signed: _ParsedCertificate, era: _Era) -> bytes | None:
+        """Returns a certificate for a verifier that knows the witnesses of an era.
 
-        Returns:
-            Without the lines that it could not check; None when too few are left. All of it for
-            whoever knows the very witnesses that had to sign.
+        Lines that this verifier could not check are left out; None if too few remain. A verifier
+        that knows exactly the witnesses that had to sign gets the whole certificate.
         """
         if era.begun == signed.era:
             return signed.raw
-        known = list[Cosignature]()
-        for key, made in signed.cosignatures.items():
-            seat = era.witnesses.by_member.get(member_of(made.name))
-            chain = None if seat is None else self._leading(seat, key)
+        checkable = list[Cosignature]()
+        for key, cosignature in signed.cosignatures.items():
+            seat = era.witnesses.by_member.get(member_of(cosignature.name))
+            chain = None if seat is None else self._endorsements_to(seat, key)
             if chain is not None:
-                known.append(replace(made, endorsements=chain))
-        if len(known) < era.witnesses.quorum:
+                checkable.append(replace(cosignature, endorsements=chain))
+        if len(checkable) < era.witnesses.quorum:
             return None
-        return certify(era.witnesses, signed.checkpoint, known).raw
+        return certify(era.witnesses, signed.checkpoint, checkable).raw
 
-    def _leading(self, seat: Witness, key: bytes) -> tuple[Endorsement, ...] | None:
-        """The endorsements from a seat's key to the one that signed; None when none lead there."""
+    def _endorsements_to(self, seat: Witness, key: bytes) -> tuple[Endorsement, ...] | None:
+        """Returns the endorsements from a seat's key to a signing key; None if there are none."""
         if seat.public_key == key:
             return ()
         successors = chains(seat.public_key, seat.admin_keys, self._endorsed)
@@ -206,17 +205,17 @@ class ChangePaths:
             raise _missing(size)
         return raw
 
-    def _read_signed(self, size: int, raw: bytes) -> _Signed:
+    def _read_signed(self, size: int, raw: bytes) -> _ParsedCertificate:
         era, note = self._era(size - 1), SignedNote.parse(raw)
         cosignatures = dict[bytes, Cosignature]()
         for line in note.lines:
             known_key = seat_of(era.witnesses, line.name).public_key
-            made = Cosignature.of_line(line, known_key)
-            cosignatures[made.key(known_key)] = made
-        return _Signed(raw, era.begun, Checkpoint.decode(note.text), cosignatures)
+            cosignature = Cosignature.of_line(line, known_key)
+            cosignatures[cosignature.key(known_key)] = cosignature
+        return _ParsedCertificate(raw, era.begun, Checkpoint.decode(note.text), cosignatures)
 
     def _era(self, size: int) -> _Era:
-        """The witnesses after the head of a size."""
+        """Returns the witnesses in force after the head of a size."""
         begun, record = self._book.newest_members(size)
         return _Era(begun, self._witnesses(record))
 

@@ -1,4 +1,4 @@
-"""Building passports and receipts: the claims that need the bodies of blocks."""
+"""Builds passports and receipts, the claims that need the bodies of blocks."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from twinledger.ledger.trees.history_tree import HistoryReader, Place, append, i
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import sides_of
 from twinledger.proofs.building.builder import Builder, too_large
-from twinledger.proofs.building.sources import UpdatePlace
+from twinledger.proofs.building.sources import UpdateLocation
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.claims import (
     DisclosedTransaction,
@@ -26,7 +26,7 @@ from twinledger.proofs.claims import (
 from twinledger.twins.records import Twin
 
 _PAGE = 1_000
-# What an update's item costs in a bundle, at least: a twin with more than fit is refused early.
+# The least size of one update in a bundle. A twin with too many updates is refused early.
 _ITEM_BYTES = 100
 
 
@@ -40,11 +40,13 @@ def history_claim(
     height: int | None = None,
     readable: Callable[[int, int], bool] = _everything,
 ) -> HistoryClaim:
-    """A twin's passport as of a block; transactions that may not be shown are left out of it.
+    """Returns a twin's passport as of a block.
+
+    Transactions that are pruned, or that ``readable`` forbids, are left out.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, HEIGHT_NOT_REACHED, PROOF_TOO_LARGE; PRUNED when the block's
-            state is not kept any more. Bodies that are pruned are left out.
+        LedgerError: TWIN_NOT_FOUND, HEIGHT_NOT_REACHED, PROOF_TOO_LARGE; PRUNED if the state of
+            that block was pruned.
     """
     whole = builder.twin_claim(twin_id, height)
     version = Twin.decode(twin_id, whole.twin.record).version
@@ -56,34 +58,34 @@ def history_claim(
         page = builder.chain.updates(twin_id, after, min(_PAGE, version - after))
         if not page:
             raise LedgerError(Code.DATA_DAMAGED, f"the updates of {twin_id} after version {after}")
-        for place in page:
-            items.take(place)
+        for update in page:
+            items.add(update)
         after = page[-1].version
-    shown = tuple(items.transactions.values())
-    return HistoryClaim(twin_id, whole.twin, whole.leaves, tuple(items.updates), shown)
+    transactions = tuple(items.transactions.values())
+    return HistoryClaim(twin_id, whole.twin, whole.leaves, tuple(items.updates), transactions)
 
 
 def transaction_claim(builder: Builder, transaction_id: bytes) -> TransactionClaim:
-    """The receipt of a transaction.
+    """Returns the claim of a transaction and its receipt.
 
     Raises:
-        LedgerError: TRANSACTION_NOT_FOUND; HEIGHT_NOT_REACHED when its block is not certified yet;
-            PRUNED when its body is not kept any more.
+        LedgerError: TRANSACTION_NOT_FOUND; HEIGHT_NOT_REACHED if its block is not certified yet;
+            PRUNED if the block's body was pruned.
     """
-    place = builder.chain.location(transaction_id)
-    if place is None:
+    location = builder.chain.location(transaction_id)
+    if location is None:
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
-    height, index = builder.certified(place.height), place.transaction_index
-    shown = BlockTrees(builder, height).outcome(index)
-    fields = {name: getattr(shown, name) for name in OutcomeProof.__slots__}
+    height, index = builder.certified(location.height), location.transaction_index
+    outcome = BlockTrees(builder, height).outcome(index)
+    fields = {name: getattr(outcome, name) for name in OutcomeProof.__slots__}
     return TransactionClaim(builder.block(height), **fields)
 
 
 class BlockTrees:
-    """A block's transactions and receipts, with the paths of each.
+    """A block's transactions and receipts, with their inclusion paths.
 
     Raises:
-        LedgerError: PRUNED when the bodies are not kept any more.
+        LedgerError: PRUNED if the block's body was pruned.
     """
 
     def __init__(self, builder: Builder, height: int) -> None:
@@ -95,7 +97,7 @@ class BlockTrees:
         return len(self._transactions)
 
     def outcome(self, index: int) -> OutcomeProof:
-        """The transaction at a place, and its receipt."""
+        """Returns the transaction at an index and its receipt, with their paths."""
         count = len(self)
         paths = [encode_way(inclusion_proof(tree, index, count)) for tree in self._trees]
         return OutcomeProof(
@@ -108,7 +110,7 @@ class BlockTrees:
 
 
 class _Items:
-    """The items of a history, and the bodies that are still kept."""
+    """Collects the updates of a history, and those of their transactions that can be disclosed."""
 
     def __init__(self, builder: Builder, readable: Callable[[int, int], bool]) -> None:
         self._chain = builder.chain
@@ -118,19 +120,21 @@ class _Items:
         self.transactions: dict[bytes, DisclosedTransaction] = {}
         self._block: tuple[int, BlockHeader, list[bytes] | None] | None = None
 
-    def take(self, place: UpdatePlace) -> None:
+    def add(self, update: UpdateLocation) -> None:
         """Adds an update."""
-        _, header, transactions = self._read(place.height)
-        found = place.transaction_id
+        _, header, transactions = self._read(update.height)
+        transaction_id = update.transaction_id
         time = Timestamp(header.time_us)
-        self.updates.append(HistoryItem(found, place.operation_index, place.height, time))
-        shown = self._readable(place.height, place.transaction_index)
-        if transactions is not None and shown and found not in self.transactions:
-            raw = transactions[place.transaction_index]
+        self.updates.append(
+            HistoryItem(transaction_id, update.operation_index, update.height, time)
+        )
+        readable = self._readable(update.height, update.transaction_index)
+        if transactions is not None and readable and transaction_id not in self.transactions:
+            raw = transactions[update.transaction_index]
             self._size += len(raw)
             if self._size > MAX_BYTES:
                 raise too_large()
-            self.transactions[found] = signed_transactions.split(raw)
+            self.transactions[transaction_id] = signed_transactions.split(raw)
 
     def _read(self, height: int) -> tuple[int, BlockHeader, list[bytes] | None]:
         if self._block is None or self._block[0] != height:
@@ -160,5 +164,5 @@ class _Leaves(HistoryReader):
             tree.hashes |= append(tree, number, leaf)
         return tree
 
-    def history_hash(self, place: Place) -> bytes:
-        return self.hashes[place]
+    def history_hash(self, position: Place) -> bytes:
+        return self.hashes[position]

@@ -1,4 +1,4 @@
-"""Building the claims that a client reads by: blocks, values of the state, parts of twins."""
+"""Builds the claims behind proven reads: blocks, state values, parts of twins, transactions."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building.builder import Builder, disclosed
 from twinledger.proofs.building.histories import BlockTrees
-from twinledger.proofs.building.sources import UpdatePlace
+from twinledger.proofs.building.sources import UpdateLocation
 from twinledger.proofs.claims import (
     BlockClaim,
     BlockOutcomes,
@@ -24,105 +24,111 @@ from twinledger.proofs.claims import (
 from twinledger.twins.state_keys import twin_key
 
 PAGE_BYTES: Final = 4 << 20
-"""A page of transactions ends when it has so many bytes; a bundle's bound lies above that."""
+"""A page of transactions ends once it exceeds this size. A bundle's limit is higher."""
 
 Readable = Callable[[int, int], bool]
-"""Whether a transaction, at a place of a block, may be shown."""
+"""Returns whether the transaction at a height and index may be disclosed."""
 
 
 def block_claim(builder: Builder, height: int) -> BlockClaim:
-    """A whole block.
+    """Returns the claim of a whole block.
 
     Raises:
-        LedgerError: HEIGHT_NOT_REACHED; PRUNED when its body is not kept any more.
+        LedgerError: HEIGHT_NOT_REACHED; PRUNED if its body was pruned.
     """
-    at, chain = builder.certified(height), builder.chain
-    return BlockClaim(builder.block(at), tuple(chain.transactions(at)), tuple(chain.receipts(at)))
+    height, chain = builder.certified(height), builder.chain
+    return BlockClaim(
+        builder.block(height), tuple(chain.transactions(height)), tuple(chain.receipts(height))
+    )
 
 
 def state_claim(builder: Builder, keys: Iterable[bytes], height: int | None = None) -> StateClaim:
-    """What keys of the state had after a block, the newest certified one by default.
+    """Returns the claim of state values after a block, by default the newest certified one.
 
     Raises:
         LedgerError: HEIGHT_NOT_REACHED, PRUNED; BAD_REQUEST for a key of a twin's own tree.
     """
-    at = builder.certified(height)
+    height = builder.certified(height)
     values = []
     for key in sorted(set(keys)):
-        found = builder.chain.state(key, at)
-        values.append(ValueProof(key, found.value, found.proof.encode()))
-    return StateClaim(builder.block(at), tuple(values))
+        entry = builder.chain.state(key, height)
+        values.append(ValueProof(key, entry.value, entry.proof.encode()))
+    return StateClaim(builder.block(height), tuple(values))
 
 
 def parts_claim(
     builder: Builder, wanted: Mapping[TwinId, Iterable[bytes]], height: int | None = None
 ) -> PartsClaim:
-    """Records of twins, and of their trees the leaves at some keys. What is not there is left out.
+    """Returns the claim of twins' records and some of their leaves. Absent ones are left out.
 
     Raises:
         LedgerError: HEIGHT_NOT_REACHED, PRUNED.
     """
-    at = builder.certified(height)
+    height = builder.certified(height)
     twins = []
     for twin_id, keys in sorted(wanted.items()):
-        found = builder.chain.state(twin_key(twin_id), at)
-        if found.value is not None:
-            leaves = _leaves(builder, twin_id, keys, at)
-            twins.append(PartProof(twin_id, found.value, found.proof.encode(), leaves))
-    return PartsClaim(builder.block(at), tuple(twins))
+        entry = builder.chain.state(twin_key(twin_id), height)
+        if entry.value is not None:
+            leaves = _leaves(builder, twin_id, keys, height)
+            twins.append(PartProof(twin_id, entry.value, entry.proof.encode(), leaves))
+    return PartsClaim(builder.block(height), tuple(twins))
 
 
 def _leaves(
     builder: Builder, twin_id: TwinId, keys: Iterable[bytes], height: int
 ) -> tuple[LeafProof, ...]:
-    shown = []
+    leaves = []
     for key in sorted(set(keys)):
         part = builder.chain.twin_property(twin_id, key, height)
         if part.leaf is not None and part.proof is not None:
-            shown.append(LeafProof(disclosed([part.leaf])[0], part.proof.encode()))
-    return tuple(shown)
+            leaves.append(LeafProof(disclosed([part.leaf])[0], part.proof.encode()))
+    return tuple(leaves)
 
 
 def updates_claim(
     builder: Builder, twin_id: TwinId, after_version: int, limit: int, readable: Readable
 ) -> TransactionsClaim:
-    """The transactions of a twin's updates after a version, of as many as fit.
+    """Returns the claim of the transactions of a twin's updates after a version, as many as fit.
 
-    Those that may not be shown are left out; then the block stands alone.
+    Transactions that may not be disclosed are left out, but their blocks stay in the claim.
 
     Raises:
-        LedgerError: PRUNED when a body is not kept any more.
+        LedgerError: PRUNED if a block's body was pruned.
     """
-    places = [
-        place
-        for place in builder.chain.updates(twin_id, after_version, limit)
-        if place.height < builder.size
+    updates = [
+        update
+        for update in builder.chain.updates(twin_id, after_version, limit)
+        if update.height < builder.size
     ]
     blocks: list[BlockOutcomes] = []
     size = 0
-    for height, group in groupby(places, key=_height_of):
-        shown = _shown(builder, height, (place.transaction_index for place in group), readable)
-        blocks.append(shown)
-        size += sum(len(each.transaction) + len(each.receipt) for each in shown.transactions)
+    for height, group in groupby(updates, key=_height_of):
+        block = _block_outcomes(
+            builder, height, (update.transaction_index for update in group), readable
+        )
+        blocks.append(block)
+        size += sum(len(each.transaction) + len(each.receipt) for each in block.transactions)
         if size > PAGE_BYTES:
             break
-    # A claim speaks of some block: of the newest when there is nothing to be shown.
-    return TransactionsClaim(tuple(blocks) or (_shown(builder, builder.size - 1, (), readable),))
+    # A claim needs at least one block: the newest, if there are no updates.
+    return TransactionsClaim(
+        tuple(blocks) or (_block_outcomes(builder, builder.size - 1, (), readable),)
+    )
 
 
 def block_transactions_claim(
     builder: Builder, height: int, indexes: Sequence[int], readable: Readable
 ) -> TransactionsClaim:
-    """Some transactions of a block; without any, its header alone.
+    """Returns the claim of some transactions of a block, or of only its header.
 
     Raises:
-        LedgerError: HEIGHT_NOT_REACHED; PRUNED when its body is not kept any more.
+        LedgerError: HEIGHT_NOT_REACHED; PRUNED if its body was pruned.
     """
-    at = builder.certified(height)
-    return TransactionsClaim((_shown(builder, at, indexes, readable),))
+    height = builder.certified(height)
+    return TransactionsClaim((_block_outcomes(builder, height, indexes, readable),))
 
 
-def _shown(
+def _block_outcomes(
     builder: Builder, height: int, indexes: Iterable[int], readable: Readable
 ) -> BlockOutcomes:
     wanted = sorted({index for index in indexes if readable(height, index)})
@@ -133,5 +139,5 @@ def _shown(
     return BlockOutcomes(builder.block(height), tuple(outcomes))
 
 
-def _height_of(place: UpdatePlace) -> int:
-    return place.height
+def _height_of(update: UpdateLocation) -> int:
+    return update.height

@@ -1,6 +1,6 @@
-"""What a builder reads: a snapshot of a node's chain, and the node's book of certificates.
+"""The interfaces that a builder reads from: a snapshot of a chain, and a node's certificates.
 
-Named here and not where they are implemented, because proofs know nothing of databases.
+``storage`` implements them. They are declared here because proofs know nothing of databases.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from twinledger.twins.tree import TwinLeaf
 
 
 class ProvenState(Protocol):
-    """A value of the state, None for nothing, with its proof."""
+    """A state value, or None if its key is absent, with its proof."""
 
     @property
     def value(self) -> bytes | None:
@@ -61,105 +61,105 @@ class ProvenPart(Protocol):
 
 
 class ProvenChain(Protocol):
-    """A snapshot of a chain. What it does not keep it refuses with PRUNED, naming a height."""
+    """A snapshot of a chain. Reading pruned data raises PRUNED, which names a height."""
 
     @property
     def size(self) -> int:
-        """How many blocks it has, genesis included."""
+        """The number of blocks, genesis included."""
         ...
 
     def header_bytes(self, height: int) -> bytes:
-        """A block's header."""
+        """Returns a block's header."""
         ...
 
     def inclusion(self, height: int, size: int) -> tuple[bytes, ...]:
-        """The inclusion path of a header."""
+        """Returns the inclusion path of a header in the head of a size."""
         ...
 
     def consistency(self, first: int, second: int) -> tuple[bytes, ...]:
-        """The consistency path between two sizes."""
+        """Returns the consistency path between two sizes."""
         ...
 
     def history_root(self, size: int) -> bytes:
-        """The root of the history tree at a size."""
+        """Returns the root of the history tree at a size."""
         ...
 
     def state(self, key: bytes, height: int) -> ProvenState:
-        """What a key of the state had after a block."""
+        """Returns the value of a state key after a block."""
         ...
 
     def twin(self, twin_id: TwinId, height: int) -> ProvenWhole:
-        """All of a twin after a block."""
+        """Returns a whole twin after a block."""
         ...
 
     def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenPart:
-        """One leaf of a twin's tree after a block."""
+        """Returns one leaf of a twin's tree after a block."""
         ...
 
     def transactions(self, height: int) -> Sequence[bytes]:
-        """A block's transactions."""
+        """Returns a block's transactions."""
         ...
 
     def receipts(self, height: int) -> Sequence[bytes]:
-        """A block's receipts."""
+        """Returns a block's receipts."""
         ...
 
-    def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[UpdatePlace]:
-        """Where the updates of a twin after a version stand, versions ascending."""
+    def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[UpdateLocation]:
+        """Returns the locations of a twin's updates after a version, versions ascending."""
         ...
 
-    def location(self, transaction_id: bytes) -> Place | None:
-        """Where a transaction used its id up."""
+    def location(self, transaction_id: bytes) -> Location | None:
+        """Returns the location of the transaction that consumed this id, if any."""
         ...
 
 
-class Place(Protocol):
-    """A transaction's place."""
+class Location(Protocol):
+    """The location of a transaction in the chain."""
 
     @property
     def height(self) -> int:
-        """The block."""
+        """The block's height."""
         ...
 
     @property
     def transaction_index(self) -> int:
-        """Which of its transactions, from 0."""
+        """The index of the transaction in the block, from 0."""
         ...
 
 
-class UpdatePlace(Place, Protocol):
-    """The place of an update."""
+class UpdateLocation(Location, Protocol):
+    """The location of an update in the chain."""
 
     @property
     def version(self) -> int:
-        """The version it led to."""
+        """The twin's version after the update."""
         ...
 
     @property
     def operation_index(self) -> int:
-        """Which operation of the transaction, from 0."""
+        """The index of the operation in the transaction, from 0."""
         ...
 
     @property
     def transaction_id(self) -> bytes:
-        """The transaction's id, known also when its block is kept no more."""
+        """The transaction's id, which is known even if its block was pruned."""
         ...
 
 
 class Certificates(Protocol):
-    """A node's book of the changes of the witnesses, by the sizes of the heads that end at them."""
+    """A node's changes of the witnesses, each keyed by the size of the head that ends at it."""
 
     def change(self, size: int) -> bytes | None:
-        """The certificate of a change."""
+        """Returns the certificate of a change, if this node has it."""
         ...
 
     def newest_change(self, until_size: int) -> int:
-        """The size of the newest change up to a size whose certificate is kept; 0 for none."""
+        """Returns the size of the newest change up to a size that has a certificate, or 0."""
         ...
 
     def newest_members(self, until_size: int) -> tuple[int, bytes]:
-        """The size of the newest change up to a size, and the consortium's record after it.
+        """Returns the size of the newest change up to a size, and the consortium's record after it.
 
-        (0, nothing) for none.
+        If there is no such change, the result is 0 and an empty record.
         """
         ...

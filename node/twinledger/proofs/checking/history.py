@@ -1,8 +1,8 @@
-"""Checking the passport: a whole twin, and every update that it ever had.
+"""Checks a passport: a whole twin, and every update that it ever had.
 
-The history head in the twin's record pins the chain of updates and the version counts them, so
-none can be left out, added or moved. A body is known by its hash; one that a retention policy
-deleted leaves its place in the chain.
+The history head in the twin's record commits to the chain of updates, and the version counts them,
+so no update can be left out, added or moved. A transaction's body is identified by its hash. If a
+retention policy deleted the body, its update still has its position in the chain.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.checking.rendering import plural, shown_operation, time_text
 from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.trust import refusing
-from twinledger.proofs.checking.twins import AGREED, introduced, twin_facts, whole_twin
+from twinledger.proofs.checking.trust import errors_as
+from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, introduction, twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
 from twinledger.twins.history import next_head
 from twinledger.twins.records import Twin
@@ -26,47 +26,52 @@ _PRUNED = "what the pruned updates said: only how many, when, and by which trans
 
 
 def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
-    """A twin's passport."""
-    header, twin, shown = whole_twin(claim.id, claim.twin, claim.leaves, head)
+    """Checks a twin's passport."""
+    header, twin, content = whole_twin(claim.id, claim.twin, claim.leaves, head)
     _check_complete(claim, twin)
-    with refusing(Code.PROOF_HISTORY):
+    with errors_as(Code.PROOF_HISTORY):
         authors = _checked_transactions(claim)
-    updates = _shown_updates(claim, authors)
+    updates = _update_facts(claim, authors)
     pruned = sum(update["pruned"] for update in updates)
-    said = [
-        *introduced(header, twin),
+    statements = [
+        *introduction(header, twin),
         f"Its history is complete: {plural(twin.version, 'update', 'updates')}, no more, no fewer.",
         f"The first was at {time_text(claim.updates[0].time.us)}.",
         f"The last was at {time_text(claim.updates[-1].time.us)}.",
     ]
     if pruned:
-        said.append(f"The content of {plural(pruned, 'update', 'updates')} is PRUNED.")
-    facts = {"twin": {**twin_facts(twin), **shown}, "updates": updates}
-    return CheckedClaim(header, tuple(said), (AGREED, _PRUNED) if pruned else (AGREED,), facts)
+        statements.append(f"The content of {plural(pruned, 'update', 'updates')} is PRUNED.")
+    facts = {"twin": {**twin_facts(twin), **content}, "updates": updates}
+    return CheckedClaim(
+        header,
+        tuple(statements),
+        (TRUTH_NOT_PROVEN, _PRUNED) if pruned else (TRUTH_NOT_PROVEN,),
+        facts,
+    )
 
 
 def _check_complete(claim: HistoryClaim, twin: Twin) -> None:
     if len(claim.updates) != twin.version or not claim.updates:
         detail = f"it shows {len(claim.updates)} updates of {twin.version}"
         raise LedgerError(Code.PROOF_HISTORY, detail)
-    found = domains.ZERO_HASH
+    history_head = domains.ZERO_HASH
     for version, update in enumerate(claim.updates, start=1):
-        place = (update.transaction, update.operation, update.height, update.time)
-        found = next_head(found, claim.id, version, *place)
-    if found != twin.history_head:
+        location = (update.transaction, update.operation, update.height, update.time)
+        history_head = next_head(history_head, claim.id, version, *location)
+    if history_head != twin.history_head:
         raise LedgerError(Code.PROOF_HISTORY, "its updates lead to another history head")
 
 
 def _checked_transactions(claim: HistoryClaim) -> dict[bytes, tuple[str, ...]]:
-    """The authors of every transaction that is shown, by its id."""
-    shown = {transaction_id(each.body): each for each in claim.transactions}
-    expected = [id_ for id_ in dict.fromkeys(u.transaction for u in claim.updates) if id_ in shown]
-    if list(shown) != expected or len(shown) != len(claim.transactions):
+    """Checks the disclosed transactions and returns their authors, by transaction id."""
+    by_id = {transaction_id(each.body): each for each in claim.transactions}
+    expected = [id_ for id_ in dict.fromkeys(u.transaction for u in claim.updates) if id_ in by_id]
+    if list(by_id) != expected or len(by_id) != len(claim.transactions):
         raise LedgerError(Code.PROOF_HISTORY, "its transactions are not those of its updates")
-    return {id_: signed_transactions.check(each) for id_, each in shown.items()}
+    return {id_: signed_transactions.check(each) for id_, each in by_id.items()}
 
 
-def _shown_updates(
+def _update_facts(
     claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]]
 ) -> list[dict[str, Any]]:
     bodies = dict(zip(authors, claim.transactions, strict=True))

@@ -1,7 +1,7 @@
-"""Checking the claims that a client reads by: blocks, values of the state, parts of twins.
+"""Checks the claims behind proven reads: blocks, state values, parts of twins, transactions.
 
-What they show is proven, each item for itself. That nothing else is there is proven only where the
-claim's sentence says so.
+Each disclosed item is proven on its own. That there are no further items is proven only where the
+claim's statement says so.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import plural, time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.transactions import check_outcome
-from twinledger.proofs.checking.trust import included, refusing
-from twinledger.proofs.checking.twins import AGREED, twin_facts
+from twinledger.proofs.checking.trust import check_included, errors_as
+from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, twin_facts
 from twinledger.proofs.claims import (
     BlockClaim,
     BlockOutcomes,
@@ -44,29 +44,32 @@ _HASH_BYTES = 32
 
 
 def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
-    """A whole block."""
-    header = included(head, claim.block)
-    with refusing(Code.PROOF_TRANSACTION):
+    """Checks the claim of a whole block."""
+    header = check_included(head, claim.block)
+    with errors_as(Code.PROOF_TRANSACTION):
         if tree_hash(claim.transactions) != header.transactions_root:
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other transactions")
         if tree_hash(claim.receipts) != header.receipts_root:
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other receipts")
         receipts = [Receipt.decode(raw) for raw in claim.receipts]
-    held = plural(len(receipts), "transaction", "transactions")
-    said = (f"{_block(header)} holds exactly {held}: they are all in this file.",)
+    count = plural(len(receipts), "transaction", "transactions")
+    statements = (f"{_block(header)} holds exactly {count}: they are all in this file.",)
     return CheckedClaim(
-        header, said, (AGREED,), {"transactions": [_outcome(each) for each in receipts]}
+        header,
+        statements,
+        (TRUTH_NOT_PROVEN,),
+        {"transactions": [_outcome(each) for each in receipts]},
     )
 
 
 def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
-    """Values of the state."""
-    header = included(head, claim.block)
-    with refusing(Code.PROOF_STATE):
+    """Checks the claim of state values."""
+    header = check_included(head, claim.block)
+    with errors_as(Code.PROOF_STATE):
         _check_ascending([each.key for each in claim.values])
         for each in claim.values:
             _check_value(header, each)
-    said = [
+    statements = [
         f"{_after(header)} the state had {'nothing' if each.value is None else 'this'}"
         f" at exactly {names.quoted(each.key)}."
         for each in claim.values
@@ -75,71 +78,76 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
         names.escaped(each.key): None if each.value is None else each.value.hex()
         for each in claim.values
     }
-    return CheckedClaim(header, tuple(said), (), {"values": values})
+    return CheckedClaim(header, tuple(statements), (), {"values": values})
 
 
 def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:
-    """Records of twins, and some of their properties and relationships."""
-    header = included(head, claim.block)
-    with refusing(Code.PROOF_STATE):
+    """Checks the claim of twins' records and some of their properties and relationships."""
+    header = check_included(head, claim.block)
+    with errors_as(Code.PROOF_STATE):
         _check_ascending([each.id.encode() for each in claim.twins])
-    found = [_checked_part(header, each) for each in claim.twins]
-    said = tuple(
+    twins = [_checked_part(header, each) for each in claim.twins]
+    statements = tuple(
         f"{_after(header)} twin {twin['id']} was at version {twin['version']} and had, among"
         f" others perhaps, what this file shows."
-        for twin in found
+        for twin in twins
     )
-    return CheckedClaim(header, said, (AGREED, _OTHER_TWINS), {"twins": found})
+    return CheckedClaim(header, statements, (TRUTH_NOT_PROVEN, _OTHER_TWINS), {"twins": twins})
 
 
 def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedClaim:
-    """Transactions of some blocks, each with what became of it."""
-    headers = [included(head, each.block) for each in claim.blocks]
-    with refusing(Code.PROOF_TRANSACTION):
+    """Checks the claim of some blocks' transactions and their outcomes."""
+    headers = [check_included(head, each.block) for each in claim.blocks]
+    with errors_as(Code.PROOF_TRANSACTION):
         if not headers:
             raise LedgerError(Code.PROOF_TRANSACTION, "it shows no block")
         _check_ascending([header.height for header in headers])
-    found = [
+    outcomes = [
         outcome
         for header, each in zip(headers, claim.blocks, strict=True)
         for outcome in _checked_outcomes(header, each)
     ]
-    said = tuple(
+    statements = tuple(
         f"{_block(header)} holds {plural(len(each.transactions), 'transaction', 'transactions')}"
         f" that this file shows."
         for header, each in zip(headers, claim.blocks, strict=True)
     )
-    return CheckedClaim(headers[-1], said, (AGREED, _OTHER_TRANSACTIONS), {"transactions": found})
+    return CheckedClaim(
+        headers[-1], statements, (TRUTH_NOT_PROVEN, _OTHER_TRANSACTIONS), {"transactions": outcomes}
+    )
 
 
-def _check_value(header: BlockHeader, shown: ValueProof) -> None:
-    state_leaf_kind(shown.key, Code.PROOF_STATE)
-    proof = StateProof.decode(shown.proof)
-    if shown.value is None:
-        verify_absence(header.state_root, shown.key, proof)
+def _check_value(header: BlockHeader, disclosed: ValueProof) -> None:
+    state_leaf_kind(disclosed.key, Code.PROOF_STATE)
+    proof = StateProof.decode(disclosed.proof)
+    if disclosed.value is None:
+        verify_absence(header.state_root, disclosed.key, proof)
     else:
-        verify_presence(header.state_root, shown.key, shown.value, proof)
+        verify_presence(header.state_root, disclosed.key, disclosed.value, proof)
 
 
-def _checked_part(header: BlockHeader, shown: PartProof) -> dict[str, Any]:
-    with refusing(Code.PROOF_STATE):
-        twin_id = names.twin_id(shown.id)
-        proof = StateProof.decode(shown.proof)
-        verify_presence(header.state_root, twin_key(twin_id), shown.record, proof)
-        twin = Twin.decode(twin_id, shown.record)
-    with refusing(Code.PROOF_PROPERTY):
-        _check_ascending([each.leaf.key for each in shown.leaves])
-        for each in shown.leaves:
+def _checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
+    with errors_as(Code.PROOF_STATE):
+        twin_id = names.twin_id(disclosed.id)
+        proof = StateProof.decode(disclosed.proof)
+        verify_presence(header.state_root, twin_key(twin_id), disclosed.record, proof)
+        twin = Twin.decode(twin_id, disclosed.record)
+    with errors_as(Code.PROOF_PROPERTY):
+        _check_ascending([each.leaf.key for each in disclosed.leaves])
+        for each in disclosed.leaves:
             leaf = leaves.twin_leaf(each.leaf)
             verify_leaf(twin.property_root, leaf, StateProof.decode(each.proof))
-    return {**twin_facts(twin), **leaves.all_shown(tuple(each.leaf for each in shown.leaves))}
+    return {**twin_facts(twin), **leaves.all_shown(tuple(each.leaf for each in disclosed.leaves))}
 
 
-def _checked_outcomes(header: BlockHeader, shown: BlockOutcomes) -> list[dict[str, Any]]:
-    checked = [check_outcome(header, each) for each in shown.transactions]
-    with refusing(Code.PROOF_TRANSACTION):
+def _checked_outcomes(header: BlockHeader, disclosed: BlockOutcomes) -> list[dict[str, Any]]:
+    checked = [check_outcome(header, each) for each in disclosed.transactions]
+    with errors_as(Code.PROOF_TRANSACTION):
         _check_ascending(
-            [position_of(e.sides, len(e.receipt_path) // _HASH_BYTES) for e in shown.transactions]
+            [
+                position_of(e.sides, len(e.receipt_path) // _HASH_BYTES)
+                for e in disclosed.transactions
+            ]
         )
     return [
         {"height": header.height, "authors": list(authors), **_outcome(receipt)}
@@ -147,8 +155,8 @@ def _checked_outcomes(header: BlockHeader, shown: BlockOutcomes) -> list[dict[st
     ]
 
 
-def _check_ascending(found: Iterable[Any]) -> None:
-    if not all(one < other for one, other in pairwise(found)):
+def _check_ascending(keys: Iterable[Any]) -> None:
+    if not all(one < other for one, other in pairwise(keys)):
         raise LedgerError(Code.PROOF_INVALID, "what it shows is not in order, or comes twice")
 
 

@@ -1,4 +1,4 @@
-"""What a verified bundle proves, by whom, as of when, and what it does not."""
+"""The result of verifying a bundle: what is proven, by whom, as of when, and what is not."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from twinledger.proofs.checking.trust import TrustState
 
 @dataclass(frozen=True, slots=True)
 class CheckedClaim:
-    """What a claim comes to, once it is checked.
+    """The result of checking a claim.
 
     Attributes:
-        header: The block that it speaks of, the last one when it speaks of two.
+        header: The block that the claim is about; the last one, if there are several.
         statements: What is proven, in sentences.
-        not_proven: What one might think it proves, and it does not.
-        facts: The same for programs: JSON's kinds only.
+        not_proven: What a reader might wrongly take to be proven.
+        facts: The proven data for programs, in JSON's types only.
     """
 
     header: BlockHeader
@@ -31,17 +31,17 @@ class CheckedClaim:
 
 @dataclass(frozen=True, slots=True)
 class Proven:
-    """What a bundle proves to whoever trusts its anchor.
+    """The result of verifying a bundle, valid for anyone who trusts its anchor.
 
     Attributes:
-        kind: Of the claim.
+        kind: The kind of the claim.
         chain_id: The chain, 32 bytes.
-        certificate: The head that everything is proven under, and who signed it when.
-        witnesses: How many witnesses there were.
+        certificate: The head that everything is proven under, with its signers and their times.
+        witnesses: The number of witnesses.
         quorum: How many of them had to sign.
-        claim: The claim.
-        trusted: For a head: where a verifier that trusts it stands.
-        recovery: What opened the epoch, where the way from the anchor led through it.
+        claim: The checked claim.
+        trusted: For the claim of a head: the trust state at that head.
+        recovery: The recovery that opened the epoch, if it lies between the anchor and the head.
     """
 
     kind: str
@@ -55,18 +55,18 @@ class Proven:
 
     @property
     def signers(self) -> tuple[tuple[str, int], ...]:
-        """Who signed the head, and when, seconds since 1970."""
-        made = self.certificate.cosignatures
-        return tuple((each.name, each.timestamp_s) for each in made)
+        """The witnesses that signed the head, each with its time in seconds since 1970."""
+        cosignatures = self.certificate.cosignatures
+        return tuple((each.name, each.timestamp_s) for each in cosignatures)
 
     @property
     def sentences(self) -> tuple[str, ...]:
-        """What is proven, for a person."""
+        """The proven statements, for people."""
         return (*self.claim.statements, *self._epoch)
 
     @property
     def not_proven(self) -> tuple[str, ...]:
-        """What is not, for a person."""
+        """The limits of the proof, for people."""
         newest = time_text(max(seconds for _, seconds in self.signers) * 1_000_000)
         height = self.certificate.checkpoint.height
         return (
@@ -77,25 +77,25 @@ class Proven:
 
     @property
     def _epoch(self) -> tuple[str, ...]:
-        """That the members opened a new epoch, and what may be lost since."""
+        """A sentence about the recovery and the heights that may be lost, if there was one."""
         if self.recovery is None:
             return ()
         fork, lost, by = self.recovery.fork, self.recovery.may_be_lost, self.recovery.signed_by
-        said = (
+        sentence = (
             f"epoch {self.recovery.epoch} goes on from height {fork.height}, signed by "
             f"{', '.join(by)}, after a quorum was lost for good"
         )
         if lost:
-            said += f"; what stood at heights {lost[0]} to {lost[-1]} before may be lost"
-        return (said,)
+            sentence += f"; what stood at heights {lost[0]} to {lost[-1]} before may be lost"
+        return (sentence,)
 
     @property
     def _conspiracy(self) -> int:
-        """How few liars could have made two certified heads that conflict."""
+        """The least number of lying witnesses that could certify two conflicting heads."""
         return max(1, 2 * self.quorum - self.witnesses)
 
     def as_json(self) -> dict[str, Any]:
-        """The same for programs."""
+        """Returns the result as a JSON object."""
         head = self.certificate.checkpoint
         return {
             "proven": True,

@@ -1,4 +1,4 @@
-"""Checking the receipt: that a block holds a transaction, and what became of it."""
+"""Checks a receipt: that a block contains a transaction, and the transaction's outcome."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import check_leaf
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.trust import included, refusing
-from twinledger.proofs.checking.twins import AGREED
+from twinledger.proofs.checking.trust import check_included, errors_as
+from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import OutcomeProof, TransactionClaim
 
-_WHY = "why it was rejected: no hash covers the error's code"
+_REASON_NOT_PROVEN = "why it was rejected: no hash covers the error's code"
 
 
 def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim:
-    """That a block holds a transaction, and what became of it."""
-    header = included(head, claim.block)
+    """Checks the claim of one transaction and its outcome."""
+    header = check_included(head, claim.block)
     receipt, authors = check_outcome(header, claim)
     block = f"The block of height {header.height} ({time_text(header.time_us)})"
-    said = (
+    statements = (
         f"{block} holds transaction {receipt.transaction_id.hex()}.",
         f"Its authors are {', '.join(authors)}.",
         f"It {'took effect' if receipt.committed else 'was rejected and never takes effect'}.",
@@ -39,31 +39,36 @@ def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim
             for e in receipt.events
         ],
     }
-    return CheckedClaim(header, said, (AGREED,) if receipt.committed else (AGREED, _WHY), facts)
+    return CheckedClaim(
+        header,
+        statements,
+        (TRUTH_NOT_PROVEN,) if receipt.committed else (TRUTH_NOT_PROVEN, _REASON_NOT_PROVEN),
+        facts,
+    )
 
 
 def check_outcome(
-    header: BlockHeader, shown: TransactionClaim | OutcomeProof
+    header: BlockHeader, proof: TransactionClaim | OutcomeProof
 ) -> tuple[Receipt, tuple[str, ...]]:
-    """A transaction and its receipt under a block's roots; the receipt and the authors.
+    """Checks a transaction and its receipt under a block's roots; returns receipt and authors.
 
-    A copy that did not use up its id says nothing about the transaction, which may have taken
-    effect elsewhere: it is refused.
+    A copy that did not consume its id is refused. It says nothing about the transaction, which may
+    have taken effect elsewhere.
 
     Raises:
         LedgerError: PROOF_TRANSACTION.
     """
-    with refusing(Code.PROOF_TRANSACTION):
+    with errors_as(Code.PROOF_TRANSACTION):
         for root, leaf, path in (
-            (header.transactions_root, shown.transaction, shown.transaction_path),
-            (header.receipts_root, shown.receipt, shown.receipt_path),
+            (header.transactions_root, proof.transaction, proof.transaction_path),
+            (header.receipts_root, proof.receipt, proof.receipt_path),
         ):
-            check_leaf(root, leaf, decode_way(path), shown.sides)
-        receipt = Receipt.decode(shown.receipt)
+            check_leaf(root, leaf, decode_way(path), proof.sides)
+        receipt = Receipt.decode(proof.receipt)
         if not receipt.consumed:
             detail = "this copy did not count in its block, so it is no outcome of the transaction"
             raise LedgerError(Code.PROOF_TRANSACTION, detail)
-        split = signed_transactions.split(shown.transaction)
+        split = signed_transactions.split(proof.transaction)
         if receipt.transaction_id != transaction_id(split.body):
             raise LedgerError(Code.PROOF_TRANSACTION, "the receipt is another transaction's")
         return receipt, signed_transactions.check(split)

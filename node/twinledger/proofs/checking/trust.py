@@ -1,10 +1,9 @@
-"""From an anchor to the certified head: whose signatures count, and that history only grew.
+"""Extends trust from an anchor to the certified head: who may sign, and that history only grew.
 
-A verifier stands somewhere: at genesis, or at a head it trusts. From there each change of the
-witness set that is shown leads one step on: a quorum of the witnesses that the verifier knows
-signed the head that ends at the block of the change, and that block's header commits to the set
-after it. Changes in between need not be shown: whoever holds the keys of such a quorum could show
-other ones.
+A verifier starts at genesis, or at a head that it trusts. Each change of the witnesses in the
+bundle moves its trust one step forward: a quorum of the witnesses that it knows signed the head
+that ends at the block of the change, and that block's header commits to the next set. Changes in
+between may be skipped, because anyone who holds the keys of such a quorum could forge them anyway.
 """
 
 from __future__ import annotations
@@ -32,25 +31,25 @@ from twinledger.proofs.claims import BlockProof
 
 @dataclass(frozen=True, slots=True)
 class TrustState:
-    """Where a verifier stands.
+    """The point in the chain up to which a verifier trusts it.
 
     Attributes:
         chain_id: The chain, 32 bytes.
-        head: The head it stands at; None at genesis.
+        head: The trusted head; None at genesis.
         consortium: The consortium in force after that head.
-        before: The witnesses that certified that head, where they are known.
-        recovery: What opened the epoch, where the way from the anchor led through it.
+        certified_by: The witnesses that certified that head, if they are known.
+        recovery: The recovery that opened the epoch, if it lies between the anchor and that head.
     """
 
     chain_id: bytes
     head: Checkpoint | None
     consortium: Consortium
-    before: WitnessSet | None = None
+    certified_by: WitnessSet | None = None
     recovery: RecoveryFile | None = None
 
     @property
     def origin(self) -> str:
-        """The name of the log whose heads count from here on."""
+        """The origin (the name of the log) that later heads must have."""
         return origin_of(self.chain_id, self.consortium.epoch)
 
     @property
@@ -60,137 +59,139 @@ class TrustState:
 
 
 def at_genesis(body: bytes) -> TrustState:
-    """Stands at the beginning of the chain that a genesis body makes.
+    """Returns the trust state at the start of the chain with this genesis body.
 
     Raises:
         LedgerError: PROOF_MEMBERS.
     """
-    with refusing(Code.PROOF_MEMBERS):
+    with errors_as(Code.PROOF_MEMBERS):
         _, consortium = read_genesis(body)
     return TrustState(chain_id_of_body(body), None, consortium)
 
 
-def after_change(standing: TrustState, change: ChangeProof) -> TrustState:
-    """Follows a change of the witness set, the next one or a later one.
+def after_change(trust: TrustState, change: ChangeProof) -> TrustState:
+    """Checks a later change of the witnesses and returns the trust state after it.
 
     Raises:
         LedgerError: CERTIFICATE_INVALID, QUORUM_MISSING, PROOF_CONSISTENCY, PROOF_INCLUSION,
             PROOF_MEMBERS.
     """
-    shown = HeadProof(change.certificate, change.consistency)
-    certificate = certified(standing, shown)
-    header = included(certificate.checkpoint, BlockProof(change.header, change.path))
+    proof = HeadProof(change.certificate, change.consistency)
+    certificate = _check_head(trust, proof)
+    header = check_included(certificate.checkpoint, BlockProof(change.header, change.path))
     if certificate.checkpoint.height != header.height:
         raise LedgerError(Code.PROOF_MEMBERS, "the head of a change does not end at its block")
     consortium = read_consortium(header, change.consortium)
-    if consortium.set_number <= standing.consortium.set_number:
+    if consortium.set_number <= trust.consortium.set_number:
         raise LedgerError(Code.PROOF_MEMBERS, "a change leads to no later witnesses")
-    if consortium.epoch != standing.consortium.epoch:
+    if consortium.epoch != trust.consortium.epoch:
         raise LedgerError(Code.PROOF_MEMBERS, "another epoch begins, and no recovery is shown")
-    before = set_of(standing.consortium)
-    return replace(standing, head=certificate.checkpoint, consortium=consortium, before=before)
+    certifying = witnesses_of(trust.consortium)
+    return replace(
+        trust, head=certificate.checkpoint, consortium=consortium, certified_by=certifying
+    )
 
 
-def certified(standing: TrustState, shown: HeadProof) -> Certificate:
-    """Checks a head's certificate, and that it extends the head that the verifier stands at.
+def _check_head(trust: TrustState, proof: HeadProof) -> Certificate:
+    """Checks a head's certificate, and that the head extends the trusted one.
 
     Raises:
         LedgerError: CERTIFICATE_INVALID, QUORUM_MISSING, PROOF_CONSISTENCY, PROOF_MEMBERS.
     """
-    certificate = check_certificate(shown.certificate, set_of(standing.consortium), standing.origin)
-    check_extends(standing.head, certificate.checkpoint, shown.consistency)
+    certificate = check_certificate(proof.certificate, witnesses_of(trust.consortium), trust.origin)
+    check_extends(trust.head, certificate.checkpoint, proof.consistency)
     return certificate
 
 
-def certified_last(standing: TrustState, shown: HeadProof, changed: bool) -> Certificate:
-    """The same for the head that the claim is proven under.
+def check_final_head(trust: TrustState, proof: HeadProof, changed: bool) -> Certificate:
+    """Checks the certificate and the consistency of the head that the claim is proven under.
 
-    It must lie beyond the last change, whose own head the set before certified. It may be the
-    trusted head itself; when the block that this ends at changed the witnesses, those before it
-    certified it.
+    That head must be larger than the head of the last change, which the previous set certified. It
+    may be the trusted head itself. If that head's newest block changed the witnesses, the previous
+    set certified it.
     """
     try:
-        certificate = certified(standing, shown)
+        certificate = _check_head(trust, proof)
     except LedgerError as error:
-        if not changed and standing.before is None and _is_trusted_head(standing, shown):
-            # It cannot pass unchecked: a proof also tells who signed, and when.
+        if not changed and trust.certified_by is None and _is_trusted_head(trust, proof):
+            # It cannot be accepted unchecked: the result also reports who signed, and when.
             detail = (
                 f"{error.detail}; if the trusted head's newest block changed the witnesses, its "
                 "file does not tell who signed before: ask again after the next block, or begin at "
                 "an earlier head"
             )
             raise LedgerError(error.code, detail) from None
-        if changed or standing.before is None:
+        if changed or trust.certified_by is None:
             raise
-        again = check_certificate(shown.certificate, standing.before, standing.origin)
-        if again.checkpoint != standing.head or shown.consistency:
+        again = check_certificate(proof.certificate, trust.certified_by, trust.origin)
+        if again.checkpoint != trust.head or proof.consistency:
             raise
         return again
-    if changed and certificate.checkpoint.size == standing.size:
+    if changed and certificate.checkpoint.size == trust.size:
         raise LedgerError(Code.PROOF_MEMBERS, "the head does not lie beyond the last change")
     return certificate
 
 
-def _is_trusted_head(standing: TrustState, shown: HeadProof) -> bool:
+def _is_trusted_head(trust: TrustState, proof: HeadProof) -> bool:
     try:
-        return not shown.consistency and head_of(shown.certificate) == standing.head
+        return not proof.consistency and head_of(proof.certificate) == trust.head
     except LedgerError:
         return False
 
 
-def included(head: Checkpoint, shown: BlockProof) -> BlockHeader:
-    """Checks that a head's tree holds a block's header at its height.
+def check_included(head: Checkpoint, proof: BlockProof) -> BlockHeader:
+    """Checks that a head's tree includes a header at its height, and returns the header.
 
     Raises:
         LedgerError: PROOF_INCLUSION.
     """
-    with refusing(Code.PROOF_INCLUSION):
-        header = BlockHeader.decode(shown.header)
-        way = decode_way(shown.path)
-        verify_inclusion(head.root, head.size, header.height, shown.header, way)
+    with errors_as(Code.PROOF_INCLUSION):
+        header = BlockHeader.decode(proof.header)
+        path = decode_way(proof.path)
+        verify_inclusion(head.root, head.size, header.height, proof.header, path)
     return header
 
 
 def read_consortium(header: BlockHeader, record: bytes) -> Consortium:
-    """The consortium that a header commits to.
+    """Checks that a header commits to a consortium's record, and returns the consortium.
 
     Raises:
         LedgerError: PROOF_MEMBERS.
     """
     if consortium_hash(record) != header.consortium_hash:
         raise LedgerError(Code.PROOF_MEMBERS, "the header commits to another consortium")
-    with refusing(Code.PROOF_MEMBERS):
+    with errors_as(Code.PROOF_MEMBERS):
         return Consortium.decode(record)
 
 
-def set_of(consortium: Consortium) -> WitnessSet:
-    """The witnesses of a consortium.
+def witnesses_of(consortium: Consortium) -> WitnessSet:
+    """Returns the witnesses of a consortium.
 
     Raises:
-        LedgerError: PROOF_MEMBERS, when it cannot have such witnesses.
+        LedgerError: PROOF_MEMBERS if they do not form a valid set.
     """
-    with refusing(Code.PROOF_MEMBERS):
+    with errors_as(Code.PROOF_MEMBERS):
         return witness_set(consortium)
 
 
 @contextmanager
-def refusing(code: Code) -> Iterator[None]:
-    """Whatever is refused inside is refused with this code."""
+def errors_as(code: Code) -> Iterator[None]:
+    """Re-raises any LedgerError from the block with this code."""
     try:
         yield
     except LedgerError as error:
         raise LedgerError(code, error.detail or error.message) from None
 
 
-def check_extends(before: Checkpoint | None, head: Checkpoint, consistency: bytes) -> None:
-    """Checks that a head extends the one before; there is no path when none stands before.
+def check_extends(previous: Checkpoint | None, head: Checkpoint, consistency: bytes) -> None:
+    """Checks that a head extends the previous one. Without a previous head the path is empty.
 
     Raises:
         LedgerError: PROOF_CONSISTENCY.
     """
-    with refusing(Code.PROOF_CONSISTENCY):
-        way = decode_way(consistency)
-        if before is not None:
-            verify_consistency(before.root, before.size, head.root, head.size, way)
-        elif way:
-            raise LedgerError(Code.PROOF_CONSISTENCY, "nothing stands before the first head")
+    with errors_as(Code.PROOF_CONSISTENCY):
+        path = decode_way(consistency)
+        if previous is not None:
+            verify_consistency(previous.root, previous.size, head.root, head.size, path)
+        elif path:
+            raise LedgerError(Code.PROOF_CONSISTENCY, "the first head has a consistency path")

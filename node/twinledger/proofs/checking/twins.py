@@ -1,7 +1,7 @@
-"""Checking each kind of claim under a certified head.
+"""Checks the claims about a head and about one twin, under a certified head.
 
-Each check raises a named LedgerError or tells what is proven. Bytes that a hash has pinned are
-read only after that: they can then be wrong in no way that the whole ledger would not share.
+Each check raises a LedgerError with the claim's own code, or returns what is proven. Bytes are
+interpreted only after their hash has been checked: any fault in them is then the ledger's own.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from twinledger.ledger.trees.state_proof import StateProof, verify_absence, veri
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import plural, time_text
 from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.trust import included, read_consortium, refusing
+from twinledger.proofs.checking.trust import check_included, errors_as, read_consortium
 from twinledger.proofs.claims import (
     AbsentClaim,
     HeadClaim,
@@ -32,18 +32,20 @@ from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_leaf
 
-AGREED = "that what was reported is true: the ledger agreed on who signed it, not on the world"
+TRUTH_NOT_PROVEN = (
+    "that what was reported is true: the ledger agreed on who signed it, not on the world"
+)
 OTHERS_HIDDEN = "anything about the twin's other properties and relationships"
 
 
 def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
-    """The head, its newest block, and the consortium after it."""
-    header = included(head, claim.block)
+    """Checks the claim of a head: its newest block, and the consortium after it."""
+    header = check_included(head, claim.block)
     if header.height != head.height:
         raise LedgerError(Code.PROOF_INCLUSION, "the block is not the head's newest")
     consortium = read_consortium(header, claim.consortium)
     members = ", ".join(member.name for member in consortium.members)
-    said = (
+    statements = (
         f"The ledger of {names.quoted(consortium.name)} reached height {header.height}.",
         f"The block of that height is of {time_text(header.time_us)}.",
         f"Its members after that block: {members}.",
@@ -54,25 +56,30 @@ def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
         "set_number": consortium.set_number,
         "epoch": consortium.epoch,
     }
-    return CheckedClaim(header, said, (), facts)
+    return CheckedClaim(header, statements, (), facts)
 
 
 def check_twin(claim: TwinClaim, head: Checkpoint) -> CheckedClaim:
-    """A whole twin."""
-    header, twin, shown = whole_twin(claim.id, claim.twin, claim.leaves, head)
+    """Checks the claim of a whole twin."""
+    header, twin, content = whole_twin(claim.id, claim.twin, claim.leaves, head)
     *counts, last = [
-        plural(len(shown[kind.plural]), kind.name, kind.plural)
+        plural(len(content[kind.plural]), kind.name, kind.plural)
         for kind in state_kinds.TABLE.leaf_kinds
     ]
     count = f"{', '.join(counts)} and {last}"
-    said = (*introduced(header, twin), f"It had exactly {count}: they are all in this file.")
-    return CheckedClaim(header, said, (AGREED,), {"twin": {**twin_facts(twin), **shown}})
+    statements = (
+        *introduction(header, twin),
+        f"It had exactly {count}: they are all in this file.",
+    )
+    return CheckedClaim(
+        header, statements, (TRUTH_NOT_PROVEN,), {"twin": {**twin_facts(twin), **content}}
+    )
 
 
 def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
-    """One property or relationship of a twin, or that there is none."""
-    header, twin = shown_twin(claim.id, claim.twin, head)
-    with refusing(Code.PROOF_PROPERTY):
+    """Checks the claim of one property or relationship of a twin, or of its absence."""
+    header, twin = checked_twin(claim.id, claim.twin, head)
+    with errors_as(Code.PROOF_PROPERTY):
         _check_leaf_key(claim.key)
         proof = StateProof.decode(claim.proof)
         if claim.leaf is None:
@@ -81,80 +88,82 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
             raise LedgerError(Code.PROOF_PROPERTY, "the leaf is another key's")
         else:
             verify_leaf(twin.property_root, leaves.twin_leaf(claim.leaf), proof)
-    key, shown = claim.key.decode("ascii"), None if claim.leaf is None else leaves.shown(claim.leaf)
-    had = "had nothing" if shown is None else "had this"
-    said = (*introduced(header, twin), f"At exactly {names.quoted(key)} it {had}.")
+    key, leaf = claim.key.decode("ascii"), None if claim.leaf is None else leaves.shown(claim.leaf)
+    had = "had nothing" if leaf is None else "had this"
+    statements = (*introduction(header, twin), f"At exactly {names.quoted(key)} it {had}.")
     facts = {"twin": twin_facts(twin), "key": key}
-    return CheckedClaim(header, said, (AGREED, OTHERS_HIDDEN), {**facts, "leaf": shown})
+    return CheckedClaim(
+        header, statements, (TRUTH_NOT_PROVEN, OTHERS_HIDDEN), {**facts, "leaf": leaf}
+    )
 
 
 def _check_leaf_key(key: bytes) -> None:
-    """Refuses a key that no twin can have: its absence would read like that of another one."""
+    """Refuses a key that no twin can have: its absence could be mistaken for another key's."""
     kind = state_kinds.twin_leaf_kind(key, Code.PROOF_PROPERTY)
     kind.check_name(key.decode("ascii", "replace").partition("/")[2])
 
 
 def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:
-    """That there was no such twin."""
-    header = included(head, claim.block)
-    with refusing(Code.PROOF_STATE):
+    """Checks the claim that a twin did not exist."""
+    header = check_included(head, claim.block)
+    with errors_as(Code.PROOF_STATE):
         key = twin_key(names.twin_id(claim.id))
         verify_absence(header.state_root, key, StateProof.decode(claim.proof))
-    said = (f"{_after(header)} there was no twin {claim.id}.",)
+    statements = (f"{_after(header)} there was no twin {claim.id}.",)
     later = "that there was none before, or came none later"
-    return CheckedClaim(header, said, (later,), {"twin_id": claim.id})
+    return CheckedClaim(header, statements, (later,), {"twin_id": claim.id})
 
 
 def check_silence(claim: SilenceClaim, head: Checkpoint) -> CheckedClaim:
-    """That a twin had no update between two blocks."""
-    first_header, first = shown_twin(claim.id, claim.first, head)
-    header, last = shown_twin(claim.id, claim.last, head)
+    """Checks the claim that a twin had no update between two blocks."""
+    first_header, first = checked_twin(claim.id, claim.first, head)
+    header, last = checked_twin(claim.id, claim.last, head)
     if first_header.height >= header.height:
-        raise LedgerError(Code.PROOF_SILENCE, "the first block does not stand before the last")
+        raise LedgerError(Code.PROOF_SILENCE, "the first block is not before the last")
     if (first.version, first.history_head) != (last.version, last.history_head):
         raise LedgerError(Code.PROOF_SILENCE, "its version or history head moved on")
-    said = (
+    statements = (
         f"{_after(first_header)} twin {claim.id} was at version {last.version}.",
         f"{_after(header)} it still was: in between it had no update at all.",
     )
     facts = {"twin": twin_facts(last), "from_height": first_header.height}
     unsent = "that nothing happened to the thing itself, or that nobody tried to report"
-    return CheckedClaim(header, said, (unsent,), {**facts, "to_height": header.height})
+    return CheckedClaim(header, statements, (unsent,), {**facts, "to_height": header.height})
 
 
-def shown_twin(twin_id: str, shown: TwinProof, head: Checkpoint) -> tuple[BlockHeader, Twin]:
-    """A twin's record under the state root of a block that the head holds.
+def checked_twin(twin_id: str, twin_proof: TwinProof, head: Checkpoint) -> tuple[BlockHeader, Twin]:
+    """Checks a twin's record under the state root of a block that the head includes.
 
     Raises:
         LedgerError: PROOF_INCLUSION, PROOF_STATE.
     """
-    header = included(head, shown.block)
-    with refusing(Code.PROOF_STATE):
+    header = check_included(head, twin_proof.block)
+    with errors_as(Code.PROOF_STATE):
         checked: TwinId = names.twin_id(twin_id)
-        proof = StateProof.decode(shown.proof)
-        verify_presence(header.state_root, twin_key(checked), shown.record, proof)
-        return header, Twin.decode(checked, shown.record)
+        proof = StateProof.decode(twin_proof.proof)
+        verify_presence(header.state_root, twin_key(checked), twin_proof.record, proof)
+        return header, Twin.decode(checked, twin_proof.record)
 
 
 def whole_twin(
-    twin_id: str, shown: TwinProof, disclosed: tuple[Any, ...], head: Checkpoint
+    twin_id: str, twin_proof: TwinProof, disclosed: tuple[Any, ...], head: Checkpoint
 ) -> tuple[BlockHeader, Twin, dict[str, Any]]:
-    """A twin with all leaves of its tree, told for programs.
+    """Checks a twin with all its leaves; returns the header, the twin and the leaves as JSON.
 
     Raises:
         LedgerError: PROOF_INCLUSION, PROOF_STATE, PROOF_PROPERTY.
     """
-    header, twin = shown_twin(twin_id, shown, head)
-    found: list[TwinLeaf] = [leaves.twin_leaf(leaf) for leaf in disclosed]
-    if found != sorted(found):
+    header, twin = checked_twin(twin_id, twin_proof, head)
+    tree_leaves: list[TwinLeaf] = [leaves.twin_leaf(leaf) for leaf in disclosed]
+    if tree_leaves != sorted(tree_leaves):
         raise LedgerError(Code.PROOF_PROPERTY, "its leaves are not in the order of keys")
-    with refusing(Code.PROOF_PROPERTY):
-        verify_leaves(twin.property_root, found)
+    with errors_as(Code.PROOF_PROPERTY):
+        verify_leaves(twin.property_root, tree_leaves)
     return header, twin, leaves.all_shown(disclosed)
 
 
-def introduced(header: BlockHeader, twin: Twin) -> tuple[str, ...]:
-    """The sentence that introduces a twin."""
+def introduction(header: BlockHeader, twin: Twin) -> tuple[str, ...]:
+    """Returns the sentence that introduces a twin."""
     model = f", model {names.quoted(twin.model)}" if twin.model else ""
     life = ", retired" if twin.retired else ""
     kind = f"owned by {twin.owner}{model}{life}"
@@ -162,7 +171,7 @@ def introduced(header: BlockHeader, twin: Twin) -> tuple[str, ...]:
 
 
 def twin_facts(twin: Twin) -> dict[str, Any]:
-    """A twin's record for programs."""
+    """Returns a twin's record as JSON."""
     return {
         "id": twin.twin_id,
         "version": twin.version,

@@ -65,7 +65,7 @@ def test_what_a_leader_invents_keeps_no_double_signer_from_being_found():
     node.receive([signed(1, Branch("ab@5").head(6))], 1)
     looked = node.keeper.next_check()
     assert looked is not None
-    assert looked.purpose is Purpose.LOOK
+    assert looked.purpose is Purpose.INSPECT
 
 
 def test_of_a_leader_counts_one_head_of_each_size_for_each_witness():

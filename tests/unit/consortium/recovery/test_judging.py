@@ -249,7 +249,7 @@ def test_others_cannot_order_than_the_file_names():
         replace(target, removed=()),
         replace(target, warrant=Index(target.warrant + 1)),
     ):
-        with refused(Code.RECOVERY_INVALID, "others would order"):
+        with refused(Code.RECOVERY_INVALID, "voters are not the nodes"):
             open_epoch(world, other, PARENT, CHAIN)
 
 
