@@ -1,7 +1,8 @@
-"""The genesis file: where a chain begins, and what its id is the hash of.
+"""The genesis file, with which a chain begins. The chain id is the hash of its body.
 
-Members hand the file around and sign it; its body must not differ by a byte. So it is read
-strictly: unknown, missing and doubled keys are refused, and every fault is named with its place.
+A draft begins without members and gets one from each join file. Then the members pass the file
+around and sign it, so its body must not change by a byte. It is parsed strictly: unknown, missing
+and duplicate keys are refused, and every error says where in the file it is.
 """
 
 from __future__ import annotations
@@ -38,15 +39,15 @@ _FIELDS: Final = ("format", "name", "time_us", "limits", "members")
 
 @dataclass(frozen=True, slots=True)
 class Genesis:
-    """A genesis file that was read; every signature it carries is right.
+    """A parsed genesis file. Every signature that it has is valid, but some may be missing.
 
     Attributes:
         raw: The file's bytes.
-        body: What of them is agreed on, without the signatures.
-        signatures: Who signed, in the order of names.
-        chain_id: The body's hash, 32 bytes; what every transaction names.
+        body: The signed part: the bytes without the signatures.
+        signatures: The signature lines, ordered by name.
+        chain_id: The hash of the body, 32 bytes. Every transaction names it.
         time_us: The block time of height 0.
-        consortium: The first members, their nodes and admins, limits and rules.
+        consortium: The founding members with their nodes and admins, the limits and the rules.
     """
 
     raw: bytes
@@ -68,7 +69,7 @@ class Genesis:
 
     @property
     def members(self) -> tuple[Member, ...]:
-        """The members, by name; each with its admins and its nodes."""
+        """The members, ordered by name, each with its admins and its nodes."""
         return self.consortium.members
 
     @property
@@ -92,12 +93,12 @@ class Genesis:
         return tuple(member.name for member in self.members if member.name not in signed)
 
     def require_signed(self) -> None:
-        """Refuses, with GENESIS_NOT_SIGNED, a file that some member has not signed."""
+        """Raises GENESIS_NOT_SIGNED unless an admin of every member has signed."""
         if self.unsigned:
             raise LedgerError(Code.GENESIS_NOT_SIGNED, f"no admin of {', '.join(self.unsigned)}")
 
     def writes(self) -> dict[bytes, bytes]:
-        """What genesis writes into the empty state."""
+        """Returns the records that genesis writes into the empty state."""
         return {
             CONSORTIUM_KEY: self.consortium.encode(),
             CONFIGURATION_KEY: configuration_leaf(self.consortium),
@@ -105,7 +106,7 @@ class Genesis:
         }
 
     def signed_by(self, signer: Signer) -> Genesis:
-        """The file with an admin's signature added.
+        """Returns the file with an admin's signature added.
 
         Raises:
             LedgerError: GENESIS_UNKNOWN_SIGNER, GENESIS_SIGNED_TWICE.
@@ -123,9 +124,9 @@ class Genesis:
         """
         file = SignedFile.parse(raw, Code.GENESIS_INVALID)
         time_us, consortium = read_genesis(file.body)
-        found = cls(raw, file.body, file.lines, chain_id(raw), time_us, consortium)
-        found._check_signatures()
-        return found
+        genesis = cls(raw, file.body, file.lines, chain_id(raw), time_us, consortium)
+        genesis._check_signatures()
+        return genesis
 
     def _check_signatures(self) -> None:
         twice = doubled([line.name for line in self.signatures])
@@ -142,17 +143,17 @@ class Genesis:
 
 
 def chain_id(raw: bytes) -> bytes:
-    """The id of the chain that begins with this genesis file, signed or not."""
+    """Returns the id of the chain that begins with this genesis file, signed or not."""
     return chain_id_of_body(SignedFile.parse(raw, Code.GENESIS_INVALID).body)
 
 
 def chain_id_of_body(body: bytes) -> bytes:
-    """The id of the chain that begins with this, which is a genesis file without signatures."""
+    """Returns the chain id for a genesis body, which is the file without its signatures."""
     return domains.domain_hash(domains.GENESIS, body)
 
 
 def signed_bytes(chain: bytes) -> bytes:
-    """What the founding members sign."""
+    """Returns the message that the founding members sign."""
     return domains.SIGN_GENESIS + chain
 
 
@@ -163,7 +164,7 @@ def build(
     limits: Limits = DEFAULT_LIMITS,
     rules: Rules = DEFAULT_RULES,
 ) -> bytes:
-    """Writes a genesis file that nobody has signed.
+    """Returns an unsigned genesis file.
 
     Raises:
         LedgerError: GENESIS_INVALID or GENESIS_DOUBLED when the parts do not make a valid one.
@@ -179,7 +180,7 @@ def build(
 def _draft_body(
     name: str, time_us: int, members: Sequence[Member], limits: Limits, rules: Rules
 ) -> bytes:
-    """The bytes of a genesis file of these parts, unchecked."""
+    """Returns the body of a genesis file with these parts, without validating it."""
     content = {
         "format": FORMAT,
         "name": name,
@@ -194,10 +195,10 @@ def _draft_body(
 def begin_draft(
     name: str, time_us: int, limits: Limits = DEFAULT_LIMITS, rules: Rules = DEFAULT_RULES
 ) -> bytes:
-    """A genesis file without members.
+    """Returns a genesis file without members.
 
     Raises:
-        LedgerError: GENESIS_INVALID for a name, a limit or a rule that cannot be.
+        LedgerError: GENESIS_INVALID for an invalid name, limit or rule.
     """
     raw = _draft_body(name, time_us, (), limits, rules)
     _read_draft(raw)
@@ -205,7 +206,7 @@ def begin_draft(
 
 
 def add_member(raw: bytes, join: JoinFile) -> bytes:
-    """The file with one member more, its members in the order of names.
+    """Returns the unsigned file with one more member. Members are ordered by name.
 
     Raises:
         LedgerError: GENESIS_SEALED after the first signature; GENESIS_INVALID, GENESIS_DOUBLED.
@@ -220,10 +221,10 @@ def add_member(raw: bytes, join: JoinFile) -> bytes:
 
 
 def read_genesis(body: bytes) -> tuple[int, Consortium]:
-    """Reads a genesis file's time and its consortium.
+    """Parses a genesis body and returns its time and its consortium.
 
     Raises:
-        LedgerError: GENESIS_INVALID, or GENESIS_DOUBLED for what two members must not share.
+        LedgerError: GENESIS_INVALID; GENESIS_DOUBLED if members share a name, an id or a key.
     """
     time_us, consortium = _read_draft(body)
     _JSON.items(list(consortium.members), "members")
@@ -231,7 +232,7 @@ def read_genesis(body: bytes) -> tuple[int, Consortium]:
 
 
 def _read_draft(body: bytes) -> tuple[int, Consortium]:
-    """Reads a genesis file to which members are still added; there may be none yet.
+    """Parses a genesis body like ``read_genesis``, but allows it to have no members yet.
 
     Raises:
         LedgerError: GENESIS_INVALID, GENESIS_DOUBLED.

@@ -1,9 +1,9 @@
-"""The join file: what a company hands over to become a member, as a founder or later.
+"""The join file, which a company hands over to become a member, as a founder or later.
 
-It holds the member's entry as genesis files write it, and is signed by every admin and by the
-node's witness and log keys, each under its own name. So nobody can hand in a key that is not
-theirs, and a file that was altered by one byte is refused. That the member has its certificate's
-private key, the certificate says itself: it is self-signed.
+It contains the member's entry, in the same form as a genesis file. Every admin and the node's
+witness key and log key sign it, each under its own name. So nobody can submit somebody else's key,
+and a file that was altered by one byte is refused. The transport certificate is self-signed, which
+proves that the member has its private key too.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ _JSON: Final = StrictJson(Code.JOIN_INVALID)
 
 @dataclass(frozen=True, slots=True)
 class JoinFile:
-    """A join file whose signatures are all there and right.
+    """A parsed join file. All its signatures are present and valid.
 
     Attributes:
         raw: The file's bytes.
-        member: The member's entry; one node, one certificate.
+        member: The member's entry, with one node that has one certificate.
     """
 
     raw: bytes
@@ -61,14 +61,14 @@ class JoinFile:
 
 
 def build_join(member: Member, signers: Mapping[str, MessageSigner]) -> bytes:
-    """Writes a join file.
+    """Returns a signed join file.
 
     Args:
-        member: The entry; one node with one certificate.
-        signers: By the name of its line (an admin's full name, LOG_LINE, WITNESS_LINE).
+        member: The entry, with one node that has one certificate.
+        signers: The keys, by line name: an admin's full name, LOG_LINE or WITNESS_LINE.
 
     Raises:
-        LedgerError: JOIN_INVALID when the parts do not make a valid one.
+        LedgerError: JOIN_INVALID if the parts do not make a valid file.
     """
     content = {"format": FORMAT, **member_content(member)}
     body = (json.dumps(content, indent=2) + "\n").encode()
@@ -81,7 +81,7 @@ def build_join(member: Member, signers: Mapping[str, MessageSigner]) -> bytes:
 
 
 def signed_bytes(body: bytes) -> bytes:
-    """What every key of a join file signs."""
+    """Returns the message that every key of a join file signs."""
     return domains.SIGN_JOIN + body
 
 
@@ -89,9 +89,9 @@ def _read_body(body: bytes) -> Member:
     content = _JSON.load(body)
     if not isinstance(content, dict) or "format" not in content:
         raise _JSON.refusal("the file lacks format")
-    found = _JSON.whole(content.pop("format"), "format", 0, INT_MAX)
-    if found != FORMAT:
-        raise _JSON.refusal(f"format {found} is unknown, this version reads {FORMAT}")
+    version = _JSON.whole(content.pop("format"), "format", 0, INT_MAX)
+    if version != FORMAT:
+        raise _JSON.refusal(f"format {version} is unknown, this version reads {FORMAT}")
     return read_member(_JSON, content, "the file")
 
 

@@ -1,4 +1,4 @@
-"""A member's entry as genesis files and join files write it."""
+"""The JSON form of a member's entry in genesis files and join files."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _NODE_FIELDS = (
 
 
 def member_content(member: Member) -> dict[str, Any]:
-    """The entry of a member with one node that has one certificate."""
+    """Returns the entry of a member that has one node with one certificate."""
     (node,) = member.nodes
     (certificate,) = node.certificates
     return {
@@ -52,7 +52,7 @@ def member_content(member: Member) -> dict[str, Any]:
 
 
 def read_member(json: StrictJson, value: Any, where: str) -> Member:
-    """Reads an entry, or refuses it with the file's code."""
+    """Parses a member's entry. Errors have the code of the file that ``json`` reads."""
     content = json.fields(value, where, ("name", "admins", "node"))
     admins = [
         _admin(json, item, f"{where}.admins[{i}]")
@@ -64,10 +64,10 @@ def read_member(json: StrictJson, value: Any, where: str) -> Member:
     if twice is not None:
         raise json.refusal(f"the admin of {where} {names.shown(twice)} stands there twice")
     name, node = json.name(content["name"], f"{where}.name"), f"{where}.node"
-    found = _node(json, content["node"], node)
-    if not names.is_node_of(found.node_id, name):
+    parsed = _node(json, content["node"], node)
+    if not names.is_node_of(parsed.node_id, name):
         raise json.refusal(f"{node}.id is not {name}-SUFFIX, the suffix without '-'")
-    return Member(MemberName(name), tuple(sorted(admins, key=lambda admin: admin.name)), (found,))
+    return Member(MemberName(name), tuple(sorted(admins, key=lambda admin: admin.name)), (parsed,))
 
 
 def _admin(json: StrictJson, value: Any, where: str) -> Admin:

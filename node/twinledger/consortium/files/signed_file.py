@@ -1,8 +1,8 @@
-"""Files that people hand around and sign: a body, an empty line, a line for each signature.
+"""The form of files that people pass around and sign: a body, an empty line, signature lines.
 
-A line is an em dash, the signer's name and the base64 of a 64-byte Ed25519 signature, with one
-space between; lines are sorted by name (bytes). The body ends in one newline and holds no empty
-line, so that the two parts can be told apart without understanding either.
+A signature line is an em dash, the signer's name and the base64 of a 64-byte Ed25519 signature,
+separated by single spaces. The lines are sorted by the bytes of the names. The body ends in one
+newline and contains no empty line, so the two parts can be separated without parsing either.
 """
 
 from __future__ import annotations
@@ -23,39 +23,39 @@ _DASH: Final = "\u2014 ".encode()
 
 @dataclass(frozen=True, slots=True, order=True)
 class SignatureLine:
-    """Who signed, and the signature."""
+    """A signer's name and its signature."""
 
     name: str
     signature: bytes
 
     def encode(self) -> bytes:
-        """The line with its newline."""
+        """Returns the line with its newline."""
         return _DASH + self.name.encode() + b" " + base64.b64encode(self.signature) + b"\n"
 
 
 @dataclass(frozen=True, slots=True)
 class SignedFile:
-    """A file taken apart; nothing is checked but its form."""
+    """A file split into body and signature lines. Only its form is checked, not the signatures."""
 
     body: bytes
     lines: tuple[SignatureLine, ...]
 
     def encode(self) -> bytes:
-        """The file's bytes; without lines it is the body alone."""
+        """Returns the file's bytes; only the body if there are no signature lines."""
         if not self.lines:
             return self.body
         return self.body + b"\n" + b"".join(line.encode() for line in self.lines)
 
     def with_line(self, line: SignatureLine) -> SignedFile:
-        """The file with one signature more."""
+        """Returns the file with one more signature line."""
         return SignedFile(self.body, sorted_lines((*self.lines, line)))
 
     @classmethod
     def parse(cls, raw: bytes, code: Code, max_bytes: int = MAX_BYTES) -> SignedFile:
-        """Takes a file apart.
+        """Splits a file into its body and its signature lines.
 
         Raises:
-            LedgerError: `code`, when it is not of this form.
+            LedgerError: `code`, if the file does not have this form.
         """
         if len(raw) > max_bytes:
             raise LedgerError(code, f"the file has more than {max_bytes} bytes")
@@ -69,7 +69,7 @@ class SignedFile:
 
 
 def sorted_lines(lines: Iterable[SignatureLine]) -> tuple[SignatureLine, ...]:
-    """The lines in the order in which a file has them."""
+    """Returns signature lines in the order that a file requires."""
     return tuple(sorted(lines, key=lambda line: line.name.encode()))
 
 

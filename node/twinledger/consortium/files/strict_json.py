@@ -1,7 +1,7 @@
-"""Reading JSON that people hand around: every fault is named with the place where it stands.
+"""A strict reader for the JSON of signed files. Every error says where in the file it is.
 
-Such files travel in transactions too, so whether one is read must not depend on the interpreter: on
-the room that is left on its stack, or on how many digits it lets a number have.
+Such files also travel in transactions, so whether one is accepted must not depend on the
+interpreter: neither on its remaining stack, nor on its limit for the digits of a number.
 """
 
 from __future__ import annotations
@@ -19,25 +19,25 @@ from twinledger.ledger.errors import Code, LedgerError
 
 _KEY: Final = re.compile(r"[0-9a-f]{64}")
 _DEPTH_MAX: Final = 8
-"""Objects and lists inside one another; no file of ours has more than 5."""
+"""The deepest nesting of objects and lists. No file of ours has more than 5 levels."""
 _DIGITS_MAX: Final = 20
-# Texts are matched whole, because brackets in them open nothing. One that never ends is matched
-# too, and nothing is tried twice: the time is linear in the file's size.
+# Strings are matched whole, because brackets inside them do not nest. An unterminated string is
+# matched too, and nothing backtracks, so the time is linear in the file's size.
 _TEXT_OR_BRACKET: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"?|[\[\]{}]', re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
 class StrictJson:
-    """Reads values of one kind of file; what is wrong is refused with that kind's code."""
+    """Reads the values of one kind of file, and refuses invalid ones with that kind's code."""
 
     code: Code
 
     def refusal(self, detail: str) -> LedgerError:
-        """The refusal of the file."""
+        """Returns the error with which a file of this kind is refused."""
         return LedgerError(self.code, detail)
 
     def load(self, raw: bytes) -> Any:
-        """The value of JSON in UTF-8 that names no key twice. All its texts can be encoded."""
+        """Parses UTF-8 JSON, refusing duplicate keys and strings that cannot be encoded."""
         try:
             text = raw.decode()
             self._check_depth(text)
@@ -51,14 +51,14 @@ class StrictJson:
         except UnicodeDecodeError:
             raise self.refusal("the file is not UTF-8") from None
         except UnicodeEncodeError:
-            # JSON can name half of a character by its number.
+            # A JSON escape can denote half of a surrogate pair.
             raise self.refusal("a text in the file holds a lone surrogate") from None
         except ValueError as error:
             raise self.refusal(f"the file is not JSON: {names.shown(str(error))}") from None
         return value
 
     def _check_depth(self, text: str) -> None:
-        """Refuses what nests too deeply before anything recurses into it."""
+        """Refuses deep nesting before the parser recurses into it."""
         depth = 0
         for token in _TEXT_OR_BRACKET.finditer(text):
             if token[0] in ("[", "{"):
@@ -71,8 +71,8 @@ class StrictJson:
     def _no_doubles(self, pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         content = dict(pairs)
         if len(content) != len(pairs):
-            shown = names.shown(", ".join(key for key, _ in pairs))
-            raise self.refusal(f"a key stands twice among {shown}")
+            key_list = names.shown(", ".join(key for key, _ in pairs))
+            raise self.refusal(f"a key stands twice among {key_list}")
         return content
 
     def _no_constant(self, constant: str) -> None:
@@ -81,7 +81,7 @@ class StrictJson:
     def fields(
         self, value: Any, where: str, expected: Sequence[str], optional: Sequence[str] = ()
     ) -> dict[str, Any]:
-        """An object with exactly these keys."""
+        """Returns an object that has all the expected keys, and no others but optional ones."""
         if not isinstance(value, dict):
             raise self.refusal(f"{where} is not an object")
         for key in expected:
@@ -93,13 +93,13 @@ class StrictJson:
         return value
 
     def items(self, value: Any, where: str) -> list[Any]:
-        """A list of at least one."""
+        """Returns a list that is not empty."""
         if not isinstance(value, list) or not value:
             raise self.refusal(f"{where} is not a list of at least one")
         return value
 
     def whole(self, value: Any, where: str, least: int, most: int) -> int:
-        """A whole number within bounds."""
+        """Returns an integer within bounds."""
         if type(value) is not int or not least <= value <= most:
             raise self.refusal(f"{where} is not a whole number from {least} to {most}")
         return value
@@ -107,7 +107,7 @@ class StrictJson:
     def numbers(
         self, value: Any, where: str, ranges: Mapping[str, tuple[int, int]]
     ) -> dict[str, int]:
-        """An object of whole numbers, each with its bounds; any may be left out."""
+        """Returns an object of integers, each within its range. Any key may be left out."""
         content = self.fields(value, where, (), tuple(ranges))
         return {
             key: self.whole(number, f"{where}.{key}", *ranges[key])
@@ -115,33 +115,33 @@ class StrictJson:
         }
 
     def text(self, value: Any, where: str, form: re.Pattern[str], described: str) -> str:
-        """A text of a form."""
+        """Returns a string that matches a pattern."""
         if not isinstance(value, str) or not form.fullmatch(value):
             raise self.refusal(f"{where} is not {described}")
         return value
 
     def name(self, value: Any, where: str) -> str:
-        """The name of a member, an admin or a node."""
+        """Returns a valid name of a member, an admin or a node."""
         if not isinstance(value, str) or not names.is_name(value):
             raise self.refusal(f"{where} is not 1 to 64 of A-Z a-z 0-9 . _ -")
         return value
 
     def address(self, value: Any, where: str) -> str:
-        """host:port."""
+        """Returns an address of the form host:port."""
         if not isinstance(value, str) or not names.is_address(value):
             raise self.refusal(f"{where} is not host:port")
         return value
 
     def hex_key(self, value: Any, where: str) -> bytes:
-        """32 bytes in hex."""
+        """Returns the 32 bytes of 64 hex digits."""
         return bytes.fromhex(self.text(value, where, _KEY, "64 hex digits in lower case"))
 
     def base64(self, value: Any, where: str) -> bytes:
-        """Bytes in base64, in the one form there is of them."""
-        found = None if not isinstance(value, str) else base64_bytes(value.encode())
-        if found is None:
+        """Returns the bytes of a string in canonical base64."""
+        decoded = None if not isinstance(value, str) else base64_bytes(value.encode())
+        if decoded is None:
             raise self.refusal(f"{where} is not base64")
-        return found
+        return decoded
 
 
 def _short_int(digits: str) -> int:
@@ -151,9 +151,9 @@ def _short_int(digits: str) -> int:
 
 
 def base64_bytes(text: bytes) -> bytes | None:
-    """The bytes of a base64 text; None when it is none, or not the one form of these bytes."""
+    """Decodes base64; returns None if it is invalid or not the canonical form of its bytes."""
     try:
-        found = base64.b64decode(text, validate=True)
+        decoded = base64.b64decode(text, validate=True)
     except (ValueError, binascii.Error):
         return None
-    return found if base64.b64encode(found) == text else None
+    return decoded if base64.b64encode(decoded) == text else None
