@@ -1,12 +1,13 @@
 # One plain file for readers of the page: no types, and the page's numbers as they stand there.
-# ruff: noqa: ANN001, ANN201, B905, C408, D103, E501, INP001, N818, PLR2004, PLW2901, PTH123, RUF007, T201
-"""Verifies a twinledger proof bundle: the standard library and PyNaCl, nothing else.
+# ruff: noqa: ANN001, ANN201, B905, C408, D103, INP001, N818, PLR2004, PLW2901, PTH123, RUF007, T201
+"""Verifies a twinledger proof bundle, using only the standard library and PyNaCl.
 
-    python verify.py FILE CHAIN_ID            begins at genesis
-    python verify.py FILE --trusted-head FILE begins at a head that was verified before
+    python verify.py FILE CHAIN_ID             for a bundle anchored at genesis
+    python verify.py FILE --trusted-head FILE  for one anchored at a head that was verified before
 
-It is written from README.md beside it and shares nothing with twinledger. It says PROVEN and what the
-claim is about, or the name of what is wrong, and exits 0 or 1. `twinledger verify` tells all that is proven.
+It is written from the README.md beside it and shares no code with twinledger. It prints PROVEN and
+the subject of the claim, or the name of the error, and exits 0 or 1. `twinledger verify` prints
+everything that is proven.
 """
 
 import base64
@@ -25,7 +26,7 @@ FIRST_LINE = b"twinledger-proof/v1\n"
 
 
 class Refused(Exception):
-    """What is wrong, by the name that docs/errors.md has for it."""
+    """A failed check, named by its error code in docs/errors.md."""
 
 
 def need(condition, name):
@@ -37,41 +38,41 @@ def domain(name, content):
     return sha256(f"twinledger/v1/{name}\0".encode() + content).digest()
 
 
-# Canonical values. Timestamps are ("timestamp", microseconds), so that they are no ints.
+# Canonical values. A timestamp is ("timestamp", microseconds), to distinguish it from an int.
 
 
-def read_value(raw, at=0, depth=0):
-    need(at < len(raw), "PROOF_MALFORMED")
-    kind, at = raw[at], at + 1
+def read_value(raw, offset=0, depth=0):
+    need(offset < len(raw), "PROOF_MALFORMED")
+    kind, offset = raw[offset], offset + 1
     if kind <= 2:
-        return (None, False, True)[kind], at
+        return (None, False, True)[kind], offset
     if kind in (3, 4, 7):
-        need(at + 8 <= len(raw), "PROOF_MALFORMED")
-        (number,) = struct.unpack_from(">d" if kind == 4 else ">q", raw, at)
+        need(offset + 8 <= len(raw), "PROOF_MALFORMED")
+        (number,) = struct.unpack_from(">d" if kind == 4 else ">q", raw, offset)
         need(kind != 4 or abs(number) < float("inf"), "PROOF_MALFORMED")
-        return ("timestamp", number) if kind == 7 else number, at + 8
+        return ("timestamp", number) if kind == 7 else number, offset + 8
     need(kind in (5, 6, 8, 9), "PROOF_MALFORMED")
-    count, at = read_size(raw, at)
+    count, offset = read_size(raw, offset)
     if kind in (5, 6):
-        need(at + count <= len(raw), "PROOF_MALFORMED")
-        content = raw[at : at + count]
-        return text(content) if kind == 5 else content, at + count
+        need(offset + count <= len(raw), "PROOF_MALFORMED")
+        content = raw[offset : offset + count]
+        return text(content) if kind == 5 else content, offset + count
     need(depth < MAX_DEPTH, "PROOF_MALFORMED")
     items, previous = [], None
     for _ in range(count):
         if kind == 9:
-            size, at = read_size(raw, at)
-            key, at = raw[at : at + size], at + size
-            need(at <= len(raw) and (previous is None or key > previous), "PROOF_MALFORMED")
+            size, offset = read_size(raw, offset)
+            key, offset = raw[offset : offset + size], offset + size
+            need(offset <= len(raw) and (previous is None or key > previous), "PROOF_MALFORMED")
             previous = key
-        item, at = read_value(raw, at, depth + 1)
+        item, offset = read_value(raw, offset, depth + 1)
         items.append((text(key), item) if kind == 9 else item)
-    return dict(items) if kind == 9 else items, at
+    return dict(items) if kind == 9 else items, offset
 
 
-def read_size(raw, at):
-    need(at + 4 <= len(raw), "PROOF_MALFORMED")
-    return struct.unpack_from(">I", raw, at)[0], at + 4
+def read_size(raw, offset):
+    need(offset + 4 <= len(raw), "PROOF_MALFORMED")
+    return struct.unpack_from(">I", raw, offset)[0], offset + 4
 
 
 def text(raw):
@@ -82,7 +83,7 @@ def text(raw):
 
 
 def encoded(value):
-    """Of what a history is made of: strings, ints, bytes, timestamps."""
+    """Encodes the values that a history is made of: lists, strings, ints, bytes, timestamps."""
     if isinstance(value, list):
         return b"\x08" + struct.pack(">I", len(value)) + b"".join(map(encoded, value))
     if isinstance(value, tuple):
@@ -95,7 +96,7 @@ def encoded(value):
     )
 
 
-# The form of a bundle: a map's fields, a list of one form in [...], a form or null in (..., None).
+# The form of a bundle: {...} is a map, [form] a list, and (form, None) a value that may be null.
 
 BLOCK = {"header": bytes, "path": bytes}
 TWIN = {"block": BLOCK, "record": bytes, "proof": bytes}
@@ -205,33 +206,33 @@ def node_hash(left, right):
 
 def hashes(raw, name):
     need(len(raw) % 32 == 0 and len(raw) <= 64 * 32, name)
-    return [raw[at : at + 32] for at in range(0, len(raw), 32)]
+    return [raw[offset : offset + 32] for offset in range(0, len(raw), 32)]
 
 
 def climb(node, last, path, start, name):
-    """Both ways of the RFC's algorithms: what is found from the node up, and of left parts alone."""
+    """Follows an RFC 9162 path; returns the root of only its left hashes, and that of all."""
     old = new = start
-    for beside in path:
+    for sibling in path:
         need(last > 0, name)
         if node & 1 or node == last:
-            old, new = node_hash(beside, old), node_hash(beside, new)
+            old, new = node_hash(sibling, old), node_hash(sibling, new)
             while node and not node & 1:
                 node, last = node >> 1, last >> 1
         else:
-            new = node_hash(new, beside)
+            new = node_hash(new, sibling)
         node, last = node >> 1, last >> 1
     need(last == 0, name)
     return old, new
 
 
-def check_inclusion(head, shown):
-    """The block's height, having checked that the head's tree holds its header."""
+def check_inclusion(head, block):
+    """Checks that the head's tree includes a block's header, and returns the header's fields."""
     name = "PROOF_INCLUSION"
-    need(len(shown["header"]) == 185 and shown["header"][0] == 1, name)
-    header = struct.unpack(">BQQQ32s32s32s32s32s", shown["header"])
+    need(len(block["header"]) == 185 and block["header"][0] == 1, name)
+    header = struct.unpack(">BQQQ32s32s32s32s32s", block["header"])
     need(header[1] < head["size"], name)
-    path = hashes(shown["path"], name)
-    _, root = climb(header[1], head["size"] - 1, path, leaf_hash(shown["header"]), name)
+    path = hashes(block["path"], name)
+    _, root = climb(header[1], head["size"] - 1, path, leaf_hash(block["header"]), name)
     need(root == head["root"], name)
     return dict(
         height=header[1],
@@ -242,22 +243,22 @@ def check_inclusion(head, shown):
     )
 
 
-def check_consistency(before, head, raw):
+def check_consistency(previous, head, raw):
     name = "PROOF_CONSISTENCY"
     path = hashes(raw, name)
-    if before is None:
+    if previous is None:
         return need(not path, name)
-    first, second = before["size"], head["size"]
+    first, second = previous["size"], head["size"]
     need(first <= second, name)
     if first == second:
-        return need(not path and before["root"] == head["root"], name)
+        return need(not path and previous["root"] == head["root"], name)
     if first & (first - 1) == 0:
-        path = [before["root"], *path]
+        path = [previous["root"], *path]
     need(path, name)
     node, last = first - 1, second - 1
     while node & 1:
         node, last = node >> 1, last >> 1
-    need((before["root"], head["root"]) == climb(node, last, path[1:], path[0], name), name)
+    need((previous["root"], head["root"]) == climb(node, last, path[1:], path[0], name), name)
     return None
 
 
@@ -274,7 +275,7 @@ def unbase64(content):
 
 
 def read_note(raw):
-    """The head's three lines as they were signed, what they say, and the signature lines."""
+    """Returns a note's signed text, the head that it describes, and its signature lines."""
     name = "CERTIFICATE_INVALID"
     need(len(raw) <= MAX_NOTE, name)
     try:
@@ -305,7 +306,7 @@ def verifies(key, message, signature):
     return True
 
 
-def check_certificate(raw, found, origin):
+def check_certificate(raw, signers, origin):
     name = "CERTIFICATE_INVALID"
     signed, head, lines = read_note(raw)
     need(head["origin"] == origin, name)
@@ -314,11 +315,11 @@ def check_certificate(raw, found, origin):
     for witness, content in lines:
         need(len(content) >= 4 + 8 + 64, name)
         if len(content) > 4 + 8 + 64:
-            key = endorsed_key(witness, content[76:], found, origin)
+            key = endorsed_key(witness, content[76:], signers, origin)
             kind = b"\xfftwinledger/v1/endorsed-cosignature\0"
         else:
-            need(witness in found["witnesses"], name)
-            key, kind = found["witnesses"][witness], b"\x04"
+            need(witness in signers["witnesses"], name)
+            key, kind = signers["witnesses"][witness], b"\x04"
         need(content[:4] == sha256(witness.encode() + b"\n" + kind + key).digest()[:4], name)
         (seconds,) = struct.unpack(">Q", content[4:12])
         message = b"cosignature/v1\ntime %d\n" % seconds + signed
@@ -326,64 +327,64 @@ def check_certificate(raw, found, origin):
         keys.add(key)
     members = {witness.partition("/")[0] for witness in names}
     need(len(members) == len(keys) == len(lines), name)
-    need(len(lines) >= found["quorum"], "QUORUM_MISSING")
+    need(len(lines) >= signers["quorum"], "QUORUM_MISSING")
     return head
 
 
-def endorsed_key(witness, raw, found, origin):
-    """The witness key to which admins' endorsements lead from what the set has of the member."""
+def endorsed_key(witness, raw, signers, origin):
+    """Returns the witness key to which endorsements lead from the member's keys in the set."""
     name, member = "CERTIFICATE_INVALID", witness.partition("/")[0]
-    need(member in found["seats"], name)
-    key, admins = found["seats"][member]
+    need(member in signers["seats"], name)
+    key, admins = signers["seats"][member]
     try:
         steps, end = read_value(raw)
     except Refused:
         raise Refused(name) from None
     need(end == len(raw) and isinstance(steps, list) and 1 <= len(steps) <= 24, name)
-    known = set(admins.values())
+    admin_keys = set(admins.values())
     for step in steps:
         need(isinstance(step, list) and [*map(type, step)] == [str] + [bytes] * 4, name)
         named, previous, following, signature, signer = step
         need(named.isascii() and len(following) == 32 and len(signature) == 64, name)
-        need(signer in known and previous in (key, signer), name)
+        need(signer in admin_keys and previous in (key, signer), name)
         message = b"twinledger/v1/sign-endorsement\0" + previous + following
         message += f"{origin}\n{named}\n".encode()
         need(verifies(signer, message, signature), name)
         if previous == key:
             key = following
         else:
-            known.add(following)
+            admin_keys.add(following)
     need(named == witness and following == key, name)
     return key
 
 
-# Who may certify.
+# Witness sets.
 
 
 def witness_set(members, own_quorum):
-    """The members' seats: who signs with which key, who may endorse another, how many must sign.
+    """Returns the witnesses' keys, each seat's witness and admin keys, and the quorum.
 
-    A disqualified key is no witness any more, but its seat is counted for the quorum.
+    A disqualified key is no longer a witness, but its seat still counts for the quorum.
     """
-    found, seats = {}, {}
+    witnesses, seats = {}, {}
     for member, admins, nodes in members:
-        for node, key, cosigns, out in nodes:
+        for node, key, cosigns, disqualified in nodes:
             if not cosigns:
                 continue
             need(type(key) is bytes and len(key) == 32, "PROOF_MEMBERS")
             need(member not in seats, "PROOF_MEMBERS")
             need(key not in [other for other, _ in seats.values()], "PROOF_MEMBERS")
             seats[member] = key, admins
-            if not out:
-                found[f"{member}/{node}"] = key
+            if not disqualified:
+                witnesses[f"{member}/{node}"] = key
     default = (len(seats) + (len(seats) - 1) // 3) // 2 + 1
     quorum = max(default, min(own_quorum, len(seats) - 1))
     need(quorum > 0, "PROOF_MEMBERS")
-    return {"witnesses": found, "seats": seats, "quorum": quorum}
+    return {"witnesses": witnesses, "seats": seats, "quorum": quorum}
 
 
 def set_of_genesis(body):
-    """The hash of these bytes was checked, or is told: what they hold is read only then."""
+    """Returns the witness set of a genesis body whose hash the caller checks or reports."""
     try:
         content = json.loads(body)
         members = [
@@ -402,7 +403,7 @@ def set_of_genesis(body):
 
 
 def set_of_record(raw, header):
-    """Of the consortium's record, to which a header commits."""
+    """Checks that a header commits to a consortium's record, and returns its witness set."""
     need(domain("consortium", raw) == header["consortium"], "PROOF_MEMBERS")
     record, _ = read_value(raw)
     record["members"] = {name: read_value(entry)[0] for name, entry in record["members"].items()}
@@ -422,79 +423,83 @@ def set_of_record(raw, header):
         )
         for member, m in record["members"].items()
     ]
-    found = witness_set(members, record["rules"]["certificate_quorum"])
+    signers = witness_set(members, record["rules"]["certificate_quorum"])
     numbers = {"number": record["set_number"], "epoch": record["epoch"]}
-    return {**found, **numbers, "record": record}
+    return {**signers, **numbers, "record": record}
 
 
 def origin_of(chain, epoch):
     return f"twinledger/{chain.hex()}" + (f"/epoch-{epoch}" if epoch else "")
 
 
-# The way from the anchor to the head.
+# From the anchor to the head. `trust` holds the chain id, the trusted head and its witnesses.
 
 
 def at_genesis(body):
-    found = {**set_of_genesis(body), "number": 0, "epoch": 0}
-    return {"chain": domain("genesis", body), "head": None, "set": found, "before": None}
+    signers = {**set_of_genesis(body), "number": 0, "epoch": 0}
+    return {"chain": domain("genesis", body), "head": None, "set": signers, "certified_by": None}
 
 
-def certified(standing, shown):
-    origin = origin_of(standing["chain"], standing["set"]["epoch"])
-    found = standing["set"]
-    head = check_certificate(shown["certificate"], found, origin)
-    check_consistency(standing["head"], head, shown["consistency"])
+def certified(trust, proof):
+    origin = origin_of(trust["chain"], trust["set"]["epoch"])
+    signers = trust["set"]
+    head = check_certificate(proof["certificate"], signers, origin)
+    check_consistency(trust["head"], head, proof["consistency"])
     return head
 
 
-def follow(standing, change):
-    """A later change of the witnesses: a quorum of those known signed the head that ends at it."""
-    head = certified(standing, change)
+def follow(trust, change):
+    """Follows a change of the witnesses, whose head a quorum of the known witnesses signed."""
+    head = certified(trust, change)
     header = check_inclusion(head, change)
     need(header["height"] == head["size"] - 1, "PROOF_MEMBERS")
-    found = set_of_record(change["consortium"], header)
-    need(found["number"] > standing["set"]["number"], "PROOF_MEMBERS")
-    need(found["epoch"] == standing["set"]["epoch"], "PROOF_MEMBERS")
-    return {**standing, "head": head, "set": found, "before": standing["set"]}
+    signers = set_of_record(change["consortium"], header)
+    need(signers["number"] > trust["set"]["number"], "PROOF_MEMBERS")
+    need(signers["epoch"] == trust["set"]["epoch"], "PROOF_MEMBERS")
+    return {**trust, "head": head, "set": signers, "certified_by": trust["set"]}
 
 
-# Recoveries: across the loss of a quorum into a new epoch.
+# Recoveries: from an epoch that lost its quorum into the next.
 
 
-def recover(standing, shown):
-    """The members' admins signed where the new epoch begins; the file proves that head itself."""
+def recover(trust, proof):
+    """Follows a recovery. The admins signed its fork, and the file proves the fork's head."""
     name = "PROOF_RECOVERY"
-    body, lines = signed_file(shown["recovery"], name)
+    body, lines = signed_file(proof["recovery"], name)
     try:
         content = json.loads(body)
-        need(content["chain_id"] == standing["chain"].hex(), name)
+        need(content["chain_id"] == trust["chain"].hex(), name)
         fork = content["fork"]
-        at = verify(base64.b64decode(fork["proof"]), standing["chain"])
+        at_fork = verify(base64.b64decode(fork["proof"]), trust["chain"])
         size, root = fork["height"] + 1, bytes.fromhex(fork["root"])
-        need(at is not None and (size, root) == (at["head"]["size"], at["head"]["root"]), name)
-        need(content["epoch"] == at["set"]["epoch"] + 1, name)
-        check_signers(domain("recovery", body), lines, at["set"], name)
+        need(
+            at_fork is not None
+            and (size, root) == (at_fork["head"]["size"], at_fork["head"]["root"]),
+            name,
+        )
+        need(content["epoch"] == at_fork["set"]["epoch"] + 1, name)
+        check_signers(domain("recovery", body), lines, at_fork["set"], name)
         joining = [json.loads(text.encode().partition(b"\n\n")[0]) for text in content["members"]]
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError, Refused):
         raise Refused(name) from None
     fresh = [
         (
             m["name"],
-            at["set"]["record"]["members"][m["name"]]["admins"],
+            at_fork["set"]["record"]["members"][m["name"]]["admins"],
             [(m["node"]["id"], bytes.fromhex(m["node"]["witness_key"]), True, False)],
         )
         for m in joining
     ]
-    found = witness_set(fresh, at["set"]["record"]["rules"]["certificate_quorum"])
-    need(standing["set"]["epoch"] < content["epoch"], name)
-    need(standing["head"] is None or standing["head"]["size"] <= size, "PROOF_TRUNCATED")
-    check_consistency(standing["head"], at["head"], shown["consistency"])
-    numbers = {"number": at["set"]["number"] + 1, "epoch": content["epoch"]}
-    return {**standing, "head": at["head"], "set": {**found, **numbers}, "before": None}
+    signers = witness_set(fresh, at_fork["set"]["record"]["rules"]["certificate_quorum"])
+    need(trust["set"]["epoch"] < content["epoch"], name)
+    need(trust["head"] is None or trust["head"]["size"] <= size, "PROOF_TRUNCATED")
+    check_consistency(trust["head"], at_fork["head"], proof["consistency"])
+    numbers = {"number": at_fork["set"]["number"] + 1, "epoch": content["epoch"]}
+    return {**trust, "head": at_fork["head"], "set": {**signers, **numbers}, "certified_by": None}
 
 
 def signed_file(raw, name):
-    """Its body, and the name and signature of each line."""
+    """Returns a signed file's body, and the name and signature of each line."""
     body, empty, rest = raw.partition(b"\n\n")
     need(empty and len(raw) <= 4 << 20, name)
     lines = []
@@ -509,30 +514,30 @@ def signed_file(raw, name):
     return body + b"\n", lines
 
 
-def check_signers(recovery_id, lines, found, name):
-    """Exactly a quorum of the members that certified the fork, one admin for each."""
-    certifying = {witness.partition("/")[0] for witness in found["witnesses"]}
+def check_signers(recovery_id, lines, signers, name):
+    """Checks that exactly a quorum of the fork's witnesses' members signed, one admin for each."""
+    certifying = {witness.partition("/")[0] for witness in signers["witnesses"]}
     signing = [line[0].partition("/")[0] for line in lines]
-    need(len(set(signing)) == len(signing) == found["quorum"], name)
+    need(len(set(signing)) == len(signing) == signers["quorum"], name)
     for (line, signature), member in zip(lines, signing):
-        admins = found["record"]["members"][member]["admins"]
+        admins = signers["record"]["members"][member]["admins"]
         message = b"twinledger/v1/sign-recovery\0" + recovery_id
         need(member in certifying, name)
         need(verifies(admins[line.partition("/")[2]], message, signature), name)
 
 
-def certified_last(standing, shown, changed):
+def certified_last(trust, proof, changed):
     try:
-        head = certified(standing, shown)
+        head = certified(trust, proof)
     except Refused:
         # The trusted head itself, when its newest block changed the witnesses.
-        if changed or standing["before"] is None:
+        if changed or trust["certified_by"] is None:
             raise
-        head = certified({**standing, "set": standing["before"], "head": None}, shown)
-        if head != standing["head"]:
+        head = certified({**trust, "set": trust["certified_by"], "head": None}, proof)
+        if head != trust["head"]:
             raise
         return head
-    need(not changed or head["size"] > standing["head"]["size"], "PROOF_MEMBERS")
+    need(not changed or head["size"] > trust["head"]["size"], "PROOF_MEMBERS")
     return head
 
 
@@ -543,8 +548,8 @@ def start(anchor, chain, trusted):
         need((anchor["size"], anchor["root"]) == expected, "PROOF_NOT_ANCHORED")
         return trusted
     need(trusted is None, "PROOF_NOT_ANCHORED")
-    found = domain("genesis", anchor["genesis"])
-    need(chain is None or found == chain, "PROOF_WRONG_CHAIN")
+    chain_id = domain("genesis", anchor["genesis"])
+    need(chain is None or chain_id == chain, "PROOF_WRONG_CHAIN")
     return at_genesis(anchor["genesis"])
 
 
@@ -556,67 +561,67 @@ def turn(path, depth):
 
 
 def check_state(root, path, value_hash, raw, name):
-    """That the tree has this leaf, or with no value hash that it has none at the path."""
+    """Checks that the tree has this leaf or, if there is no value hash, no leaf at the path."""
     need(len(raw) >= 4, name)
     form, end, depth = struct.unpack_from(">BBH", raw)
     need(form == 1 and end in (1, 2, 3) and depth <= 256, name)
-    start_at = 4 + (depth + 7) // 8
-    need(len(raw) >= start_at, name)
-    flags = "".join(f"{byte:08b}" for byte in raw[4:start_at])
+    hashes_offset = 4 + (depth + 7) // 8
+    need(len(raw) >= hashes_offset, name)
+    flags = "".join(f"{byte:08b}" for byte in raw[4:hashes_offset])
     need("1" not in flags[depth:], name)
-    kept = flags[:depth].count("1")
-    need(len(raw) == start_at + 32 * (kept + 2 * (end == 3)), name)
+    count = flags[:depth].count("1")
+    need(len(raw) == hashes_offset + 32 * (count + 2 * (end == 3)), name)
     need(not depth or flags[depth - 1] == "1", name)
-    found = [raw[at : at + 32] for at in range(start_at, len(raw), 32)]
-    need(bytes(32) not in found[:kept], name)
+    siblings = [raw[offset : offset + 32] for offset in range(hashes_offset, len(raw), 32)]
+    need(bytes(32) not in siblings[:count], name)
     need((end == 1) == (value_hash is not None), name)
     if end == 1:
         reached = domain("state-leaf", path + value_hash)
     elif end == 2:
         reached = bytes(32)
     else:
-        other = found[kept]
+        other = siblings[count]
         need(other != path, name)
-        need(all(turn(other, place) == turn(path, place) for place in range(depth)), name)
-        reached = domain("state-leaf", other + found[kept + 1])
-    for place in range(depth - 1, -1, -1):
-        beside = bytes(32)
-        if flags[place] == "1":
-            kept -= 1
-            beside = found[kept]
-        halves = beside + reached if turn(path, place) else reached + beside
+        need(all(turn(other, level) == turn(path, level) for level in range(depth)), name)
+        reached = domain("state-leaf", other + siblings[count + 1])
+    for level in range(depth - 1, -1, -1):
+        sibling = bytes(32)
+        if flags[level] == "1":
+            count -= 1
+            sibling = siblings[count]
+        halves = sibling + reached if turn(path, level) else reached + sibling
         reached = domain("state-node", halves)
     need(reached == root, name)
 
 
 def tree_root(leaves):
-    """Of a twin's tree: a list of (path, value hash), sorted, no path twice; without recursion."""
+    """Returns the root over (path, value hash) pairs that are sorted and have distinct paths."""
     level = [(256, path, domain("state-leaf", path + value), True) for path, value in leaves]
     stack = []
-    for place, (depth, path, found, single) in enumerate(level):
-        following = level[place + 1][1] if place + 1 < len(level) else None
-        parting = -1 if following is None else common(path, following)
+    for index, (depth, path, node, single) in enumerate(level):
+        following = level[index + 1][1] if index + 1 < len(level) else None
+        parting = -1 if following is None else shared_bits(path, following)
         while stack and stack[-1][0] > parting:
             fork, left_path, left, left_single = stack.pop()
             left = raised(left, left_path, left_single, 0, fork + 1)
-            right = raised(found, path, single, depth, fork + 1)
-            depth, found, single = fork, domain("state-node", left + right), False
+            right = raised(node, path, single, depth, fork + 1)
+            depth, node, single = fork, domain("state-node", left + right), False
         if following is not None:
-            found = raised(found, path, single, depth, parting + 1)
-            stack.append((parting, path, found, single))
-    return raised(found, path, single, depth, 0) if level else bytes(32)
+            node = raised(node, path, single, depth, parting + 1)
+            stack.append((parting, path, node, single))
+    return raised(node, path, single, depth, 0) if level else bytes(32)
 
 
-def raised(found, path, single, depth, to):
-    """The hash of the same leaves further up, where nothing stands beside them."""
+def raised(node, path, single, depth, to):
+    """Returns the hash of the same subtree at a smaller depth, with only empty siblings between."""
     while not single and depth > to:
         depth -= 1
-        halves = bytes(32) + found if turn(path, depth) else found + bytes(32)
-        found = domain("state-node", halves)
-    return found
+        halves = bytes(32) + node if turn(path, depth) else node + bytes(32)
+        node = domain("state-node", halves)
+    return node
 
 
-def common(one, other):
+def shared_bits(one, other):
     return 256 - (int.from_bytes(one, "big") ^ int.from_bytes(other, "big")).bit_length()
 
 
@@ -633,7 +638,7 @@ def twin_value(leaf):
 
 
 TWIN_ID = r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
-# What a twin can have a leaf at: that others are absent says nothing, and would read as if it did.
+# The keys that a twin can have. The absence of any other key is meaningless and would mislead.
 TWIN_KEY = (
     r"(reported|desired)(/[A-Za-z0-9_.-]{1,64}){1,16}"
     rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}/{TWIN_ID}"
@@ -650,15 +655,15 @@ def state_path(twin_id):
     return domain("state-path", b"twin/" + twin_id.encode())
 
 
-def shown_twin(twin_id, shown, head):
-    header = check_inclusion(head, shown["block"])
-    value_hash = domain("state-value", shown["record"])
-    check_state(header["state"], state_path(twin_id), value_hash, shown["proof"], "PROOF_STATE")
-    return header, read_value(shown["record"])[0]
+def checked_twin(twin_id, proof, head):
+    header = check_inclusion(head, proof["block"])
+    value_hash = domain("state-value", proof["record"])
+    check_state(header["state"], state_path(twin_id), value_hash, proof["proof"], "PROOF_STATE")
+    return header, read_value(proof["record"])[0]
 
 
 def whole_twin(claim, head):
-    _, twin = shown_twin(claim["id"], claim["twin"], head)
+    _, twin = checked_twin(claim["id"], claim["twin"], head)
     name = "PROOF_PROPERTY"
     keys = [leaf["key"] for leaf in claim["leaves"]]
     need(all(one < other for one, other in zip(keys, keys[1:])), name)
@@ -674,7 +679,7 @@ def check_head(claim, head):
 
 
 def check_property(claim, head):
-    _, twin = shown_twin(claim["id"], claim["twin"], head)
+    _, twin = checked_twin(claim["id"], claim["twin"], head)
     need(re.fullmatch(TWIN_KEY, claim["key"]), "PROOF_PROPERTY")
     leaf, value_hash = claim["leaf"], None
     if leaf is not None:
@@ -690,9 +695,9 @@ def check_absent(claim, head):
 
 
 def check_silence(claim, head):
-    before, first = shown_twin(claim["id"], claim["first"], head)
-    after, last = shown_twin(claim["id"], claim["last"], head)
-    need(before["height"] < after["height"], "PROOF_SILENCE")
+    first_header, first = checked_twin(claim["id"], claim["first"], head)
+    last_header, last = checked_twin(claim["id"], claim["last"], head)
+    need(first_header["height"] < last_header["height"], "PROOF_SILENCE")
     same = all(first[part] == last[part] for part in ("version", "history"))
     need(same, "PROOF_SILENCE")
 
@@ -701,14 +706,14 @@ def check_history(claim, head):
     twin = whole_twin(claim, head)
     name = "PROOF_HISTORY"
     need(claim["updates"] and len(claim["updates"]) == twin["version"], name)
-    found = bytes(32)
+    history_head = bytes(32)
     for version, update in enumerate(claim["updates"], start=1):
         parts = [update[part] for part in ("transaction", "operation", "height", "time")]
-        found = domain("history", found + encoded([claim["id"], version, *parts]))
-    need(found == twin["history"], name)
-    shown = [domain("transaction", each["body"]) for each in claim["transactions"]]
+        history_head = domain("history", history_head + encoded([claim["id"], version, *parts]))
+    need(history_head == twin["history"], name)
+    ids = [domain("transaction", each["body"]) for each in claim["transactions"]]
     expected = dict.fromkeys(update["transaction"] for update in claim["updates"])
-    need(shown == [each for each in expected if each in set(shown)], name)
+    need(ids == [each for each in expected if each in set(ids)], name)
     for each in claim["transactions"]:
         check_signatures(each["body"], each["signatures"], name)
 
@@ -718,18 +723,18 @@ def check_transaction(claim, head):
 
 
 def check_outcome(claim, header):
-    """A transaction and its receipt under the roots of its block."""
+    """Checks a transaction and its receipt under the roots of their block."""
     name, sides = "PROOF_TRANSACTION", claim["sides"]
     for part in ("transaction", "receipt"):
         path = hashes(claim[f"{part}_path"], name)
         need(len(path) <= 32 and 0 <= sides < 1 << len(path), name)
-        found = leaf_hash(claim[part])
-        for place, beside in enumerate(path):
-            pair = (beside, found) if sides >> place & 1 else (found, beside)
-            found = node_hash(*pair)
-        need(found == header[f"{part}s"], name)
+        node = leaf_hash(claim[part])
+        for level, sibling in enumerate(path):
+            pair = (sibling, node) if sides >> level & 1 else (node, sibling)
+            node = node_hash(*pair)
+        need(node == header[f"{part}s"], name)
     _, transaction_id, outcome, _ = read_value(claim["receipt"])[0]
-    # A copy that did not use up its id is no outcome of the transaction: it may have one elsewhere.
+    # A copy that did not consume its id is not an outcome: the transaction may have one elsewhere.
     need(outcome in ("COMMITTED", "REJECTED"), name)
     body, signatures = read_message(claim["transaction"], SIGNED_TRANSACTION, name)
     need(transaction_id == domain("transaction", body), name)
@@ -743,7 +748,7 @@ def ascending(items, name):
 def root_over(leaves):
     level = [leaf_hash(leaf) for leaf in leaves]
     while len(level) > 1:
-        pairs = [node_hash(*level[at : at + 2]) for at in range(0, len(level) - 1, 2)]
+        pairs = [node_hash(*level[offset : offset + 2]) for offset in range(0, len(level) - 1, 2)]
         level = pairs + level[len(pairs) * 2 :]
     return level[0] if level else sha256(b"").digest()
 
@@ -772,10 +777,10 @@ def check_parts(claim, head):
         path, value_hash = state_path(each["id"]), domain("state-value", each["record"])
         check_state(header["state"], path, value_hash, each["proof"], "PROOF_STATE")
         property_root = read_value(each["record"])[0]["property_root"]
-        ascending([shown["leaf"]["key"] for shown in each["leaves"]], "PROOF_PROPERTY")
-        for shown in each["leaves"]:
-            path, value_hash = twin_path(shown["leaf"]["key"]), twin_value(shown["leaf"])
-            check_state(property_root, path, value_hash, shown["proof"], "PROOF_PROPERTY")
+        ascending([item["leaf"]["key"] for item in each["leaves"]], "PROOF_PROPERTY")
+        for item in each["leaves"]:
+            path, value_hash = twin_path(item["leaf"]["key"]), twin_value(item["leaf"])
+            check_state(property_root, path, value_hash, item["proof"], "PROOF_PROPERTY")
 
 
 def check_transactions(claim, head):
@@ -784,11 +789,11 @@ def check_transactions(claim, head):
     need(headers, name)
     ascending([header["height"] for header in headers], name)
     for header, each in zip(headers, claim["blocks"]):
-        for shown in each["transactions"]:
-            check_outcome(shown, header)
-        # From left to right in the tree: by the turns from the root down.
-        levels = [len(shown["receipt_path"]) // 32 for shown in each["transactions"]]
-        sides = [shown["sides"] for shown in each["transactions"]]
+        for outcome in each["transactions"]:
+            check_outcome(outcome, header)
+        # They must be ordered from left to right in the tree: by the turns from the root down.
+        levels = [len(outcome["receipt_path"]) // 32 for outcome in each["transactions"]]
+        sides = [outcome["sides"] for outcome in each["transactions"]]
         ascending([f"{s:0{n}b}" if n else "" for s, n in zip(sides, levels)], name)
 
 
@@ -807,8 +812,9 @@ CHECKS = {
 }
 
 
-# Transactions: as much of protobuf as finds authors and their keys, in the one form of "Messages".
-# Of a message the kinds of its fields in the order of their numbers, from 1; in a list: any number.
+# Transactions: enough of protobuf to find the authors and their keys, in the one form that
+# "Messages" allows. A message is described by the types of its fields, in the order of their
+# numbers from 1; [type] is a repeated field.
 
 SIGNED_TRANSACTION = (bytes, [bytes])
 TRANSACTION_BODY = (bytes, [bytes], int, bytes, [bytes])
@@ -816,39 +822,39 @@ AUTHOR = (bytes, bytes, int)
 
 
 def read_message(raw, form, name):
-    """The values of a message's fields; what is not written has its kind's default."""
+    """Returns the values of a message's fields; an absent field has its type's default."""
     values = [[] if isinstance(kind, list) else kind() for kind in form]
-    at = before = 0
-    while at < len(raw):
-        tag, at = varint(raw, at, name)
+    offset = previous = 0
+    while offset < len(raw):
+        tag, offset = varint(raw, offset, name)
         number = tag >> 3
         need(0 < number <= len(form), name)
         kind = form[number - 1]
         repeated = isinstance(kind, list)
-        need(number > before or (repeated and number == before), name)
+        need(number > previous or (repeated and number == previous), name)
         need(tag & 7 == (0 if kind is int else 2), name)
-        value, at = varint(raw, at, name)
+        value, offset = varint(raw, offset, name)
         if kind is not int:
-            need(at + value <= len(raw), name)
-            value, at = raw[at : at + value], at + value
+            need(offset + value <= len(raw), name)
+            value, offset = raw[offset : offset + value], offset + value
         need(value or repeated, name)
         if repeated:
             values[number - 1].append(value)
         else:
             values[number - 1] = value
-        before = number
+        previous = number
     return values
 
 
-def varint(raw, at, name):
-    found = shift = 0
+def varint(raw, offset, name):
+    number = shift = 0
     while True:
-        need(at < len(raw) and shift < 64, name)
-        found |= (raw[at] & 0x7F) << shift
-        shift, at = shift + 7, at + 1
-        if not raw[at - 1] & 0x80:
-            need((raw[at - 1] or shift == 7) and found < 1 << 64, name)
-            return found, at
+        need(offset < len(raw) and shift < 64, name)
+        number |= (raw[offset] & 0x7F) << shift
+        shift, offset = shift + 7, offset + 1
+        if not raw[offset - 1] & 0x80:
+            need((raw[offset - 1] or shift == 7) and number < 1 << 64, name)
+            return number, offset
 
 
 def check_signatures(body, signatures, name):
@@ -860,34 +866,34 @@ def check_signatures(body, signatures, name):
         need(verifies(key, b"twinledger/v1/sign-transaction\0" + body, signature), name)
 
 
-# The entry.
+# The entry point.
 
 
 def verify(raw, chain=None, trusted=None):
-    """Returns where a verifier of a head then stands; for other claims nothing."""
+    """Verifies a bundle. Returns the new trust state for the claim of a head, otherwise None."""
     bundle = read_bundle(raw)
-    standing = start(bundle["anchor"], chain, trusted)
+    trust = start(bundle["anchor"], chain, trusted)
     for change in bundle["changes"]:
-        standing = (recover if "recovery" in change else follow)(standing, change)
-    head = certified_last(standing, bundle["head"], bool(bundle["changes"]))
+        trust = (recover if "recovery" in change else follow)(trust, change)
+    head = certified_last(trust, bundle["head"], bool(bundle["changes"]))
     claim = bundle["claim"]
     CHECKS[claim["kind"]](claim, head)
-    moved = moved_on(standing, claim, head) if claim["kind"] == "head" else None
+    new_trust = advanced(trust, claim, head) if claim["kind"] == "head" else None
     need(chain is not None or trusted is not None, "PROOF_NOT_ANCHORED")
-    return moved
+    return new_trust
 
 
-def moved_on(standing, claim, head):
-    found = set_of_record(claim["consortium"], check_inclusion(head, claim["block"]))
-    need(found["number"] - standing["set"]["number"] in (0, 1), "PROOF_MEMBERS")
-    need(found["epoch"] == standing["set"]["epoch"], "PROOF_MEMBERS")
-    if head == standing["head"]:
-        return standing
-    return {**standing, "head": head, "set": found, "before": standing["set"]}
+def advanced(trust, claim, head):
+    signers = set_of_record(claim["consortium"], check_inclusion(head, claim["block"]))
+    need(signers["number"] - trust["set"]["number"] in (0, 1), "PROOF_MEMBERS")
+    need(signers["epoch"] == trust["set"]["epoch"], "PROOF_MEMBERS")
+    if head == trust["head"]:
+        return trust
+    return {**trust, "head": head, "set": signers, "certified_by": trust["set"]}
 
 
 def trusted_head(raw):
-    """Where a verifier stands that trusts the head in a file that was verified before."""
+    """Returns the trust state for the bundle of a head that was verified before."""
     bundle = read_bundle(raw)
     anchor, claim = bundle["anchor"], bundle["claim"]
     need(claim["kind"] == "head", "PROOF_NOT_ANCHORED")
@@ -895,18 +901,18 @@ def trusted_head(raw):
         return verify(raw, domain("genesis", anchor["genesis"]))
     _, head, _ = read_note(bundle["head"]["certificate"])
     check_head(claim, head)
-    found = set_of_record(claim["consortium"], check_inclusion(head, claim["block"]))
+    signers = set_of_record(claim["consortium"], check_inclusion(head, claim["block"]))
     chain = re.fullmatch(r"twinledger/([0-9a-f]{64})(?:/epoch-[0-9]+)?", head["origin"])
     need(chain, "CERTIFICATE_INVALID")
     need(
-        head["origin"] == origin_of(bytes.fromhex(chain[1]), found["epoch"]),
+        head["origin"] == origin_of(bytes.fromhex(chain[1]), signers["epoch"]),
         "CERTIFICATE_INVALID",
     )
-    return {"chain": bytes.fromhex(chain[1]), "head": head, "set": found, "before": None}
+    return {"chain": bytes.fromhex(chain[1]), "head": head, "set": signers, "certified_by": None}
 
 
 def about(raw):
-    """The kind of a bundle's claim and the names in it, whole, so that it passes for no other claim."""
+    """Describes a claim by its kind and its full names, so that it cannot pass for another."""
     claim = read_bundle(raw)["claim"]
     names = [f"{name} {claim[name]!r}" for name in ("id", "key") if name in claim]
     if "leaf" in claim and claim["leaf"] is None:

@@ -7,13 +7,13 @@ from pathlib import Path
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.heads.evidence import SignedHead
-from twinledger.node.certifying.heads import Heads, Made, encode_head
+from twinledger.node.certifying.heads import Cosigned, Heads, encode_head
 from twinledger.node.main import run
 
-honest = Heads._take_made
+honest = Heads._distribute
 
 
-async def lying(heads: Heads, made: Made) -> None:
+async def lying(heads: Heads, made: Cosigned) -> None:
     """Tell everybody another head, one block below the newest true one, and then the truth."""
     head, cosignature = made[-1]
     if head.size > 1:
@@ -25,5 +25,5 @@ async def lying(heads: Heads, made: Made) -> None:
     await honest(heads, made)
 
 
-Heads._take_made = lying  # type: ignore[method-assign,assignment]
+Heads._distribute = lying  # type: ignore[method-assign,assignment]
 sys.exit(run(Path(sys.argv[sys.argv.index("--config") + 1])))

@@ -21,10 +21,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of
 from twinledger.node.calls.readers import THREADS as READERS
 from twinledger.node.calls.readers import Readers
-from twinledger.node.certifying.asking import HeadAsking
-from twinledger.node.certifying.divergence import Autopsy
+from twinledger.node.certifying.divergence import DivergenceFinder
 from twinledger.node.certifying.heads import Heads
-from twinledger.node.certifying.start import note_changes, opening_height, restore_keeper
+from twinledger.node.certifying.queries import HeadQueries
+from twinledger.node.certifying.restoring import note_changes, opening_height, restore_keeper
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
 from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.disk_watch import DiskWatch
@@ -199,7 +199,7 @@ class Parts:
     def _build_heads(self, keeper: HeadKeeper) -> Heads:
         resources, stores, threads = self._resources, self._resources.stores, self.threads
         transport = self.replica.transport
-        asking = HeadAsking(transport, resources.hello, keeper.own.origin, threads.certificates)
+        queries = HeadQueries(transport, resources.hello, keeper.own.origin, threads.certificates)
         heads = Heads(
             keeper=keeper,
             book=stores.heads,
@@ -213,9 +213,9 @@ class Parts:
             thread=threads.heads,
             checks=threads.certificates,
             sign_again_s=resources.configuration.heads.sign_again_s,
-            asking=asking,
+            queries=queries,
             set_number=load_consortium(stores.chain).set_number,
-            diverged=Autopsy(keeper.own, stores.chain, asking).examine,
+            diverged=DivergenceFinder(keeper.own, stores.chain, queries).examine,
         )
         opening = opening_height(stores.chain, epoch_of(keeper.own.origin))
         if heads.certificate is not None:

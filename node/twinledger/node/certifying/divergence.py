@@ -1,8 +1,8 @@
-"""When this node's head is not the certified one: finds where the two part, before it stops.
+"""Finds where this node's chain differs from the certified one, before the node stops.
 
-A healthy node is asked, and every answer is held against the certified head, so that its word alone
-counts for nothing: the first differing height is found by bisection over consistency proofs, then
-that block is compared, its receipts, and what it wrote into the state.
+A healthy node is asked, and every answer is checked against the certified head, so that node need
+not be trusted. The first differing height is found by bisection over consistency proofs. Then that
+block is compared: its header, its receipts, and its writes to the state.
 """
 
 import logging
@@ -17,7 +17,7 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.trees.history_proof import decode_way, verify_consistency, verify_inclusion
 from twinledger.ledger.trees.merkle import tree_hash
-from twinledger.node.certifying.asking import HeadAsking
+from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.certifying.state_difference import changed_keys, state_difference
 from twinledger.node.peers.transport import Peer
 from twinledger.storage.chain.reader import StoredBlock
@@ -34,34 +34,34 @@ logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Autopsy:
-    """Asks one node after the other until one can show the difference."""
+class DivergenceFinder:
+    """Asks one peer after another until one can prove the difference."""
 
     own: OwnHeads
     chain: ChainStore
-    asking: HeadAsking
+    queries: HeadQueries
 
     async def examine(self, contrary: Certificate) -> LedgerError:
-        """Return the error that stops this node, with all that could be found."""
+        """Returns the DIVERGED error that stops this node, with the best diagnosis available."""
         head = contrary.checkpoint
-        for peer in self.asking.connected():
+        for peer in self.queries.connected():
             try:
-                return LedgerError(Code.DIVERGED, await self._with(peer, head))
+                return LedgerError(Code.DIVERGED, await self._diagnose(peer, head))
             except LedgerError:
-                continue  # away, not as far, or not what was certified: the next one may know
-            except Exception:  # whatever it sent, the next one is asked
+                continue  # unreachable, behind, or not on the certified branch: try the next
+            except Exception:  # whatever it sent, try the next peer
                 logger.exception("a peer causes a fault", extra={"peer": peer.node_id})
-        told = f"at size {head.size}; no other node could show where the two part"
-        return LedgerError(Code.DIVERGED, told)
+        detail = f"at size {head.size}; no other node could prove where the chains differ"
+        return LedgerError(Code.DIVERGED, detail)
 
-    async def _with(self, peer: Peer, head: Checkpoint) -> str:
+    async def _diagnose(self, peer: Peer, head: Checkpoint) -> str:
         height = await self._first_difference(peer, head)
         block = await self._block(peer, height, head)
-        found = await self._difference(peer, height, block)
-        return f"the first differing height is {height}: {found}"
+        difference = await self._difference(peer, height, block)
+        return f"the first differing height is {height}: {difference}"
 
     async def _first_difference(self, peer: Peer, head: Checkpoint) -> int:
-        same, other = 1, head.size  # genesis is the same: the nodes greeted with its hash
+        same, other = 1, head.size  # genesis is the same: the nodes' hellos contain its hash
         while other - same > 1:
             size = (same + other) // 2
             if await self._root_within(peer, size, head) == self.own.head(size).root:
@@ -71,57 +71,60 @@ class Autopsy:
         return other - 1
 
     async def _root_within(self, peer: Peer, size: int, head: Checkpoint) -> bytes:
-        root_within, way = await self.asking.consistency(peer, size, head.size)
-        verify_consistency(root_within, size, head.root, head.size, way)
+        root_within, path = await self.queries.consistency(peer, size, head.size)
+        verify_consistency(root_within, size, head.root, head.size, path)
         return root_within
 
     async def _block(self, peer: Peer, height: int, head: Checkpoint) -> Block:
-        """Return the certified block of a height."""
-        request = GetExecutedRequest(hello=self.asking.hello(), height=height, size=head.size)
+        """Returns a peer's block of a height, having checked it against the certified head."""
+        request = GetExecutedRequest(hello=self.queries.hello(), height=height, size=head.size)
         answer = await peer.ask(request, GetExecutedResponse)
-        way = decode_way(answer.path)
-        verify_inclusion(head.root, head.size, height, answer.block.header, way)
+        path = decode_way(answer.path)
+        verify_inclusion(head.root, head.size, height, answer.block.header, path)
         return answer.block
 
     async def _difference(self, peer: Peer, height: int, block: Block) -> str:
         certified, own = BlockHeader.decode(block.header), self.chain.header(height)
-        here = self.chain.block(height)
+        own_block = self.chain.block(height)
         if certified.transactions_root != own.transactions_root:
-            return "its transactions are others: this node was given another block"
+            return "its transactions differ: this node was given another block"
         if (certified.term, certified.time_us) != (own.term, own.time_us):
-            return "its term or time is another: this node was given another block"
+            return "its term or time differs: this node was given another block"
         if certified.receipts_root != own.receipts_root:
-            return _receipts_difference(here, block.receipts, certified)
+            return _receipts_difference(own_block, block.receipts, certified)
         if certified.state_root != own.state_root:
-            return await self._state_difference(peer, here, certified)
-        return "its header is another"
+            return await self._state_difference(peer, own_block, certified)
+        return "its header differs"
 
-    async def _state_difference(self, peer: Peer, here: StoredBlock, certified: BlockHeader) -> str:
+    async def _state_difference(
+        self, peer: Peer, own_block: StoredBlock, certified: BlockHeader
+    ) -> str:
         height = certified.height
-        keys = changed_keys(self.chain.trees, here, height)
-        request = GetStateRequest(hello=self.asking.hello(), height=height, keys=keys)
+        keys = changed_keys(self.chain.trees, own_block, height)
+        request = GetStateRequest(hello=self.queries.hello(), height=height, keys=keys)
         answer = await peer.ask(request, GetStateResponse)
         for key, value in zip(keys, answer.values, strict=False):
-            found = state_difference(self.chain.trees, key, value, certified)
-            if found is not None:
-                return found
-        return "the state is another, not in what this block wrote"
+            difference = state_difference(self.chain.trees, key, value, certified)
+            if difference is not None:
+                return difference
+        return "the state differs, but not in the keys that this block wrote"
 
 
 def _receipts_difference(
-    here: StoredBlock, receipts: Sequence[bytes], certified: BlockHeader
+    own_block: StoredBlock, receipts: Sequence[bytes], certified: BlockHeader
 ) -> str:
-    if tree_hash(receipts) != certified.receipts_root or len(receipts) != len(here.receipts):
+    if tree_hash(receipts) != certified.receipts_root or len(receipts) != len(own_block.receipts):
         raise LedgerError(Code.PROOF_INVALID, "the receipts are not those of the block")
-    for own, other in zip(here.receipts, receipts, strict=True):
+    for own, other in zip(own_block.receipts, receipts, strict=True):
         if own != other:
             mine, theirs = Receipt.decode(own), Receipt.decode(other)
-            # Where it did not count the receipt has no id.
-            known = (mine.transaction_id or theirs.transaction_id).hex()
-            return f"transaction {known}: {_told(mine)} here, {_told(theirs)} certified"
-    return "its receipts are others"
+            # The receipt of a transaction that did not count has no id.
+            transaction_id = (mine.transaction_id or theirs.transaction_id).hex()
+            outcomes = f"{_describe(mine)} here, {_describe(theirs)} certified"
+            return f"transaction {transaction_id}: {outcomes}"
+    return "its receipts differ"
 
 
-def _told(receipt: Receipt) -> str:
+def _describe(receipt: Receipt) -> str:
     events = ", ".join(f"{event.subject} version {event.version}" for event in receipt.events)
     return f"{receipt.outcome} ({events})" if events else receipt.outcome

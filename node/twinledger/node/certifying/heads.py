@@ -1,12 +1,13 @@
-"""Certifies the ledger's heads: does what ``consortium.heads`` says.
+"""Drives the state machine of ``consortium.heads``: signs, sends, checks and stores heads.
 
-It never delays ordering. Heads are signed in a thread of their own, which also writes their mark
-and the book; signatures are checked in the threads that check transactions'.
+It never delays ordering. Heads are signed in a dedicated thread, which also writes the signing mark
+and the ``HeadBook``. Signatures are checked in a thread pool.
 
-Few witnesses send each other what they sign. Many send it to the leader alone, which passes on what
-makes a certificate: else each block would cost as many messages as there are pairs of them. A node
-whose heads wait for their certificate nevertheless sends its own to all, and asks for theirs: so a
-leader that passes on nothing, too little, or not to everybody holds certification up for a second.
+If there are few witnesses, each sends its cosignatures to all others. If there are many, each sends
+them only to the leader, which passes on those that make a certificate; otherwise each block would
+cost one message for each pair of witnesses. A node whose heads still wait for a certificate
+bypasses the leader: it sends its cosignatures to all and asks for theirs. So a leader that passes
+on nothing, too little, or not to everybody delays certification by only a second.
 """
 
 import asyncio
@@ -28,7 +29,7 @@ from twinledger.ledger.heads.checkpoint import Checkpoint, epoch_of
 from twinledger.ledger.heads.cosignature import Cosignature, cosign
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.ledger.keys import MessageSigner
-from twinledger.node.certifying.asking import HeadAsking
+from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
 from twinledger.node.peers.transport import Peer, Transport
@@ -38,71 +39,80 @@ from twinledger.storage.log.store import LogStore
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
 SAVE_S: Final = 0.2
-BEAT_S: Final = 1.0
+QUERY_S: Final = 1.0
 LATE_S: Final = 1.0
-"""How long a head may wait for its certificate before the leader is passed by: that is some round
-trips around the world."""
-IDLE_BEATS: Final = 2
-"""In so many times ``sign_again_s`` everybody signs the newest head again. Whoever has no
-certificate of that by the next one passes the leader by, too."""
-PASSED_BY_S: Final = 60.0
-"""And for how long it is."""
-FEW: Final = 7
-"""So many witnesses at most send each other what they sign, 42 messages. That is half a round trip
-sooner than by way of the leader."""
-LAG_S: Final = 5.0
-"""How long a head may wait for its certificate before anybody is told."""
+"""How long a head may wait for its certificate before the leader is bypassed.
 
-Made = list[tuple[Checkpoint, Cosignature]]
+That is several round trips around the world.
+"""
+IDLE_PERIODS: Final = 2
+"""The number of idle periods (``sign_again_s``) within which all sign the newest head again.
+
+A node that has no new certificate one period later also bypasses the leader.
+"""
+BYPASS_S: Final = 60.0
+"""How long the leader is then bypassed."""
+DIRECT_WITNESSES_MAX: Final = 7
+"""Up to this many witnesses send their cosignatures to each other directly: 42 messages.
+
+That is half a round trip faster than through the leader.
+"""
+LAG_S: Final = 5.0
+"""How long a head may wait for its certificate before the operator is warned."""
+
+Cosigned = list[tuple[Checkpoint, Cosignature]]
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True, kw_only=True)
 class Heads:
-    """Signs, gathers and keeps heads. Everything but the threads' work is on the event loop."""
+    """Signs, gathers and stores heads. Everything but the threads' work runs on the event loop."""
 
     keeper: HeadKeeper
     book: HeadBook
     mark: HeadMark | None
-    """None when this node may not sign in its folder."""
+    """The signing mark; None if this node may not sign with its data folder."""
     name: str
-    """As which witness this node signs."""
+    """The witness name under which this node signs."""
     signer: MessageSigner
     log: LogStore
     transport: Transport
     leader: Callable[[], NodeId | None]
-    """Who leads, as far as is known."""
+    """Returns the current leader, if it is known."""
     feed: Feed[Any]
     thread: Executor
-    """One thread: marks and records are written in order."""
+    """A single thread, so that marks and records are written in order."""
     checks: Executor
     sign_again_s: float
-    asking: HeadAsking
+    queries: HeadQueries
     set_number: int
     """The number of the witness set after the newest executed block."""
     diverged: Callable[[Certificate], Awaitable[LedgerError]]
-    """Finds out what differs; its error stops the node."""
+    """Diagnoses a divergence and returns the error that stops the node."""
     late_s: float = LATE_S
-    _passed_by_until_s: float = -math.inf
-    """Until then the leader is passed by; monotonic seconds."""
+    _bypass_until_s: float = -math.inf
+    """The monotonic time until which the leader is bypassed."""
     _asked_until_s: dict[NodeId, float] = field(default_factory=dict)
-    """Until when nodes that pass it by are sent what this one signs."""
+    """For each node that bypasses the leader, until when it gets this node's cosignatures."""
     _epoch_over: bool = False
-    """Whether a block opened another epoch: these heads are of the one before."""
+    """Whether a block has opened a new epoch, so that these heads belong to the previous one."""
     _to_sign: asyncio.Event = field(default_factory=asyncio.Event)
     _to_check: asyncio.Event = field(default_factory=asyncio.Event)
     _again: bool = True
-    """At first too: others may wait for what was signed before this node was stopped."""
+    """Whether to sign the newest head again. True at first: others may have waited for it."""
     _quiet: bool = False
     _newest: SignedHead | None = None
     _unsaved: Certificate | None = None
     _contrary: Certificate | None = None
     _waiting: tuple[int, float] | None = None
-    """The size of a head that is not certified, and since when it waits. Smaller ones do not end
-    that: a leader could else pass on old certificates, and nobody would ever be late."""
-    _beats: int = 0
-    """How often this node has seen to its newest head since there was a new certificate."""
+    """The size of an uncertified head, and the time since which it has been waiting.
+
+    Certificates of smaller heads do not end the wait. Otherwise a leader could pass on old
+    certificates, and no head would ever count as late.
+    """
+    _idle_periods: int = 0
+    """The number of idle periods since the last new certificate."""
 
     @property
     def certificate(self) -> Certificate | None:
@@ -111,16 +121,16 @@ class Heads:
 
     @property
     def signs(self) -> bool:
-        """Whether this node may sign: it has the mark of its key, and is a witness with it."""
+        """Whether this node may sign: it has its key's signing mark, and that key is a witness."""
         if self._epoch_over or not self.has_own_mark:
             return False
         named = self.keeper.gathering.named(self.name)
         return any(witness.public_key == self.signer.public_key for witness in named)
 
-    # What happens.
+    # Inputs.
 
     def executed(self, execution: Execution) -> None:
-        """Take a block that was executed and stored."""
+        """Called with each block after it was executed and stored."""
         leaf = execution.writes.get(CONSORTIUM_KEY)
         following = None if leaf is None else self._following(leaf)
         self._contrary = self.keeper.executed(execution.header_bytes, following).contrary
@@ -130,42 +140,42 @@ class Heads:
         self._to_check.set()
 
     def written(self) -> None:
-        """The log has grown: what was executed before it was durable here may be signed now."""
+        """Called when the log has grown, so that heads that waited for durability can be signed."""
         self._to_sign.set()
 
     def received(self, sender: NodeId, batch: CosignatureBatch) -> None:
-        """Take what another node sent."""
+        """Called with the cosignatures that another node sent."""
         heads = decode_heads(batch, self.keeper.own.origin)
-        leads = self._are_many and sender == self.leader()
+        leads = self._uses_leader and sender == self.leader()
         self.keeper.received(heads, self._witness_of(sender), leads=leads)
         self._to_check.set()
         if batch.asks:
-            self._asked_until_s[sender] = time.monotonic() + PASSED_BY_S
+            self._asked_until_s[sender] = time.monotonic() + BYPASS_S
             self._send_newest(sender)
 
     def greeted(self, node_id: NodeId) -> None:
-        """A stream to another node is up: it may have missed this node's newest head."""
-        self._send_newest(node_id, asks=self._passes_by)
+        """Called when a stream to a node is up. That node may have missed the newest head."""
+        self._send_newest(node_id, asks=self._bypasses_leader)
 
     async def run(self) -> None:
-        """Sign and check for ever; ends by cancellation, or raises what must stop the node."""
+        """Signs and checks until cancelled, or raises an error that must stop the node."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._sign_always(), name="signing heads")
             group.create_task(self._check_always(), name="checking heads")
             group.create_task(self._keep_fresh(), name="heads when idle")
             group.create_task(self._ask_always(), name="asking about heads")
             group.create_task(self._save_always(), name="saving heads")
-            group.create_task(self._keep_up(), name="heads that are late")
+            group.create_task(self._bypass_when_late(), name="heads that are late")
             if self.keeper.gathering.size < self.keeper.own.size:
                 self._waiting = self.keeper.own.size, time.monotonic()
             self._to_sign.set()
             self._to_check.set()
 
     def save(self) -> None:
-        """Write what is news; not beside ``run``.
+        """Writes the unsaved certificate, if any. Must not be called while ``run`` is running.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the write failed.
         """
         unsaved, self._unsaved = self._unsaved, None
         if unsaved is not None:
@@ -179,8 +189,8 @@ class Heads:
             await self._to_sign.wait()
             self._to_sign.clear()
             while batch := self._batch():
-                made = await loop.run_in_executor(self.thread, self._sign, batch)
-                await self._take_made(made)
+                cosigned = await loop.run_in_executor(self.thread, self._sign, batch)
+                await self._distribute(cosigned)
 
     def _batch(self) -> tuple[Checkpoint, ...]:
         if not self.signs:
@@ -190,8 +200,8 @@ class Heads:
         again, self._again = self._again, False
         return batch or (signing.again(durable) if again else ())
 
-    def _sign(self, batch: Sequence[Checkpoint]) -> Made:
-        """Write the mark of the newest, then sign all: in this order, whatever happens."""
+    def _sign(self, batch: Sequence[Checkpoint]) -> Cosigned:
+        """Writes the signing mark of the newest head, and only then signs the batch."""
         if self.mark is None:
             return []
         newest, now = batch[-1], self.transport.clock.now_us() // 1_000_000
@@ -200,21 +210,21 @@ class Heads:
         self.mark.advance(SignedMark(key, newest.origin, newest.size, newest.root, now))
         return [(head, cosign(self.signer, self.name, head, now)) for head in batch]
 
-    async def _take_made(self, made: Made) -> None:
-        found = self.keeper.signed(made, self.signer.public_key)
-        self._newest, self._quiet = SignedHead(*made[-1]), False
-        messages = [encode_head(SignedHead(*each)) for each in made]
-        for peer in self._hearers([head.size for head, _ in made]):
+    async def _distribute(self, cosigned: Cosigned) -> None:
+        findings = self.keeper.signed(cosigned, self.signer.public_key)
+        self._newest, self._quiet = SignedHead(*cosigned[-1]), False
+        messages = [encode_head(SignedHead(*each)) for each in cosigned]
+        for peer in self._recipients([head.size for head, _ in cosigned]):
             peer.cosign(messages)
         self._to_check.set()
-        await self._take(found)
+        await self._apply(findings)
 
-    def _hearers(self, sizes: Sequence[int]) -> list[Peer]:
-        """Whom to send heads of these sizes that this node signed."""
+    def _recipients(self, sizes: Sequence[int]) -> list[Peer]:
+        """Returns the peers that get this node's cosignatures of heads of these sizes."""
         peers, leader, now_s = self.transport.peers, self.leader(), time.monotonic()
-        # Of the head at which the witnesses change everybody wants as many signatures as there are.
+        # For the head of a change of the witnesses, every node wants all signatures.
         change = any(map(self.keeper.gathering.is_change, sizes))
-        if leader is None or change or self._passes_by or not self._are_many:
+        if leader is None or change or self._bypasses_leader or not self._uses_leader:
             return list(peers.values())
         return [
             peer
@@ -227,26 +237,26 @@ class Heads:
         if (newest or asks) and node_id in self.transport.peers:
             self.transport.peers[node_id].cosign(newest, asks=asks)
 
-    async def _keep_up(self) -> None:
-        """Pass the leader by when this node's heads wait for their certificate."""
+    async def _bypass_when_late(self) -> None:
+        """Bypasses the leader whenever this node's heads wait too long for a certificate."""
         while True:
             await asyncio.sleep(min(SAVE_S, self.late_s))
             if self._waits_for(self.late_s):
-                self._pass_by()
+                self._bypass_leader()
 
-    def _pass_by(self) -> None:
-        if self._are_many and not self._passes_by:
-            self._passed_by_until_s = time.monotonic() + PASSED_BY_S
+    def _bypass_leader(self) -> None:
+        if self._uses_leader and not self._bypasses_leader:
+            self._bypass_until_s = time.monotonic() + BYPASS_S
             for node_id in self.transport.peers:
                 self._send_newest(node_id, asks=True)
 
     @property
-    def _are_many(self) -> bool:
-        return len(self.keeper.gathering.latest.witnesses) > FEW
+    def _uses_leader(self) -> bool:
+        return len(self.keeper.gathering.latest.witnesses) > DIRECT_WITNESSES_MAX
 
     @property
-    def _passes_by(self) -> bool:
-        return time.monotonic() < self._passed_by_until_s
+    def _bypasses_leader(self) -> bool:
+        return time.monotonic() < self._bypass_until_s
 
     # Checking.
 
@@ -255,78 +265,78 @@ class Heads:
         while True:
             await self._to_check.wait()
             self._to_check.clear()
-            await self._take(Findings(contrary=self._contrary))
+            await self._apply(Findings(contrary=self._contrary))
             while (check := self.keeper.next_check()) is not None:
                 valid = await loop.run_in_executor(self.checks, check.run)
-                await self._take(self.keeper.checked(check, valid))
+                await self._apply(self.keeper.checked(check, valid))
 
-    async def _take(self, found: Findings) -> None:
+    async def _apply(self, findings: Findings) -> None:
         loop = asyncio.get_running_loop()
-        for evidence in found.evidence:
+        for evidence in findings.evidence:
             logger.error("a witness signed two histories", extra={"witness": evidence.witness})
             await loop.run_in_executor(
                 self.thread, self.book.note_evidence, evidence.public_key, evidence.encode()
             )
-        certificate = found.certificate
-        if certificate is not None and found.changes_witnesses:
+        certificate = findings.certificate
+        if certificate is not None and findings.changes_witnesses:
             size, raw = certificate.checkpoint.size, certificate.raw
             await loop.run_in_executor(self.thread, self.book.note_change, size, raw)
-            self._to_sign.set()  # this change is behind: larger heads may be signed
-        if found.contrary is not None:
-            raise await self.diverged(found.contrary)
-        self._tell(found)
+            self._to_sign.set()  # the change is certified, so larger heads may be signed
+        if findings.contrary is not None:
+            raise await self.diverged(findings.contrary)
+        self._report(findings)
 
-    def _tell(self, found: Findings) -> None:
-        for name in found.suspects:
+    def _report(self, findings: Findings) -> None:
+        for name in findings.suspects:
             logger.warning("a witness signs another history", extra={"witness": name})
-        certificate = found.certificate
+        certificate = findings.certificate
         if certificate is None:
             return
-        if self._are_many and self.leader() == self.name.partition("/")[2]:
+        if self._uses_leader and self.leader() == self.name.partition("/")[2]:
             self._pass_on([SignedHead(certificate.checkpoint, c) for c in certificate.cosignatures])
         self._unsaved = certificate
-        self._beats, size, own_size = 0, certificate.checkpoint.size, self.keeper.own.size
+        self._idle_periods, size, own_size = 0, certificate.checkpoint.size, self.keeper.own.size
         if self._waiting is not None and size >= self._waiting[0]:
             self._waiting = (own_size, time.monotonic()) if size < own_size else None
         self.feed.certify(certificate.checkpoint.height)
 
-    # Now and then.
+    # Periodic work.
 
     async def _keep_fresh(self) -> None:
         while True:
             await asyncio.sleep(self.sign_again_s)
             self.keeper.idle()
-            # So that the heads of a double signer meet somewhere.
+            # Passed on so that both heads of a double signer reach one node.
             held = self.keeper.suspicions.heads
             self._pass_on([head for head in held if head.cosignature.name != self.name])
             self._again, self._quiet = self._quiet, True
-            self._beats += 1
-            if self._beats > IDLE_BEATS:
-                self._pass_by()
+            self._idle_periods += 1
+            if self._idle_periods > IDLE_PERIODS:
+                self._bypass_leader()
             self._to_sign.set()
             self._to_check.set()
 
     async def _ask_always(self) -> None:
-        """Ask others what is missing here; apart from the rest, as some may take long to answer."""
+        """Asks peers for missing certificates and paths, in its own task: they may be slow."""
         while True:
-            await asyncio.sleep(min(BEAT_S, self.sign_again_s))
-            async for certificate in self.asking.missed(self.keeper.gathering):
-                await self._take(self.keeper.learned(certificate))
+            await asyncio.sleep(min(QUERY_S, self.sign_again_s))
+            async for certificate in self.queries.missed(self.keeper.gathering):
+                await self._apply(self.keeper.learned(certificate))
                 self._to_check.set()
             await self._ask()
 
     def _pass_on(self, heads: Sequence[SignedHead]) -> None:
-        """Send everybody what others signed."""
+        """Sends other witnesses' cosignatures to all peers."""
         messages = [encode_head(head) for head in heads[:COSIGNATURES_MAX]]
         for peer in self.transport.peers.values():
             peer.cosign(messages)
 
     async def _ask(self) -> None:
         for question in self.keeper.suspicions.questions():
-            async for root_within, way in self.asking.answers(question):
-                evidence = self.keeper.answered(question, root_within, way)
+            async for root_within, path in self.queries.answers(question):
+                evidence = self.keeper.answered(question, root_within, path)
                 if evidence is not None:
-                    await self._take(Findings(evidence=(evidence,)))
+                    await self._apply(Findings(evidence=(evidence,)))
                     break
 
     async def _save_always(self) -> None:
@@ -342,16 +352,16 @@ class Heads:
         self.book.note_newest(certificate.raw)
         self.book.note_seen(seen)
 
-    # What is told.
+    # Status.
 
     @property
     def has_own_mark(self) -> bool:
-        """Whether its folder's mark is of this key and ledger, or of none yet."""
+        """Whether the folder's signing mark belongs to this key and ledger, or is still unused."""
         return self.mark is not None and (not self.mark.mark.size or self._is_own(self.mark.mark))
 
     @property
     def certification_waits(self) -> bool:
-        """Whether a block that was executed some seconds ago is not certified."""
+        """Whether a block has been waiting for its certificate for more than ``LAG_S``."""
         return self._waits_for(LAG_S)
 
     def _waits_for(self, seconds: float) -> bool:
@@ -366,7 +376,7 @@ class Heads:
     def _following(self, leaf: bytes) -> WitnessSet | None:
         consortium = Consortium.decode(leaf)
         if consortium.epoch != epoch_of(self.keeper.own.origin):
-            self._epoch_over = True  # the node is opened anew, for those who certify then
+            self._epoch_over = True  # the node is reopened with the new epoch's witnesses
             return None
         if consortium.set_number == self.set_number:
             return None
@@ -375,19 +385,19 @@ class Heads:
 
 
 def encode_head(head: SignedHead) -> HeadCosignature:
-    """Return the message of a signed head; its origin is the stream's chain."""
-    made = head.cosignature
+    """Returns the message for a signed head. Its origin is implied by the stream's chain."""
+    cosignature = head.cosignature
     return HeadCosignature(
-        signer=made.name,
+        signer=cosignature.name,
         size=head.checkpoint.size,
         root=head.checkpoint.root,
-        timestamp_s=made.timestamp_s,
-        signature=made.signature,
+        timestamp_s=cosignature.timestamp_s,
+        signature=cosignature.signature,
     )
 
 
 def decode_heads(batch: CosignatureBatch, origin: str) -> list[SignedHead]:
-    """Return the heads of a batch that is within its bounds; no signature is checked."""
+    """Returns the heads of a batch whose bounds were checked. No signature is checked."""
     return [
         SignedHead(
             Checkpoint(origin, wire.size, wire.root),

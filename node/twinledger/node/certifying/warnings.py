@@ -1,4 +1,4 @@
-"""What an operator should know about heads now."""
+"""Warnings for the operator about signing and certification."""
 
 from collections.abc import Iterable, Iterator
 
@@ -8,11 +8,11 @@ from twinledger.node.certifying.heads import Heads
 
 
 def warnings(heads: Heads, consortium: Consortium) -> Iterator[str]:
-    """Yield what is wrong, a sentence each.
+    """Yields one sentence for each current problem.
 
     Args:
-        heads: Of this node.
-        consortium: After the newest executed block.
+        heads: This node's heads.
+        consortium: The consortium after the newest executed block.
     """
     if not heads.signs:
         yield _why_silent(heads, consortium)
@@ -24,7 +24,7 @@ def warnings(heads: Heads, consortium: Consortium) -> Iterator[str]:
 
 
 def _liars(heads: Heads, consortium: Consortium) -> Iterator[str]:
-    """Name the keys that signed two histories and that the ledger still has as a witness's."""
+    """Yields a warning for each current witness key that signed two histories."""
     convicted = heads.keeper.suspicions.evidence
     for member, node in consortium.nodes:
         name = witness_name(member, node.node_id)
@@ -41,7 +41,7 @@ def _liars(heads: Heads, consortium: Consortium) -> Iterator[str]:
 
 
 def disqualified(consortium: Consortium) -> Iterable[str]:
-    """Name the witnesses whose keys count no more."""
+    """Returns the names of the witnesses whose keys are disqualified."""
     return [witness_name(m, node.node_id) for m, node in consortium.nodes if node.disqualified]
 
 
@@ -58,11 +58,11 @@ def _why_silent(heads: Heads, consortium: Consortium) -> str:
 def _why_waiting(heads: Heads, consortium: Consortium) -> str:
     gathering = heads.keeper.gathering
     silent = ", ".join(gathering.silent()) or "nobody"
-    out = ", ".join(disqualified(consortium))
+    excluded = ", ".join(disqualified(consortium))
     return (
         f"Certification waits: height {heads.keeper.own.size - 1} is executed, "
         f"{max(gathering.size - 1, 0)} is certified. {gathering.witnesses.quorum} of "
         f"{len(gathering.witnesses.witnesses)} members must sign; silent: {silent}"
-        + (f"; disqualified: {out}. " if out else ". ")
+        + (f"; disqualified: {excluded}. " if excluded else ". ")
         + "A member whose node is lost replaces it: `twinledger consortium replace-node`."
     )

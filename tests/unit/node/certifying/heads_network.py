@@ -83,7 +83,7 @@ class Network:
             thread=AtOnce(),
             checks=AtOnce(),
             sign_again_s=sign_again_s,
-            asking=Alone(),  # type: ignore[arg-type]
+            queries=Alone(),  # type: ignore[arg-type]
             set_number=0,
             diverged=unused,
             late_s=late_s,

@@ -40,7 +40,7 @@ async def test_heads_are_signed_again_while_another_node_leaves_a_question_open(
         thread=unused,
         checks=unused,
         sign_again_s=0.001,
-        asking=Silent(),  # type: ignore[arg-type]
+        queries=Silent(),  # type: ignore[arg-type]
         set_number=0,
         diverged=unused,
     )

@@ -11,7 +11,7 @@ from typing import cast
 from tests.unit.consortium.heads.world import ORIGIN, Branch, Honest, signed, witnesses
 from twinledger.consortium.witnesses import certify
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.certifying.asking import HeadAsking
+from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.peers.bounds import CERTIFICATES_MAX
 from twinledger.node.peers.transport import Transport
 from twinledger.node.services.peer_proofs import PeerProofs
@@ -80,8 +80,8 @@ def ask(node: Honest, *others: Other, patience_s: float = 0.0) -> None:
     async def take() -> None:
         with ThreadPoolExecutor(1) as checks:
             transport = cast("Transport", SimpleNamespace(peers=dict(enumerate(others))))
-            asking = HeadAsking(transport, PeerHello, ORIGIN, checks, patience_s)
-            async for each in asking.missed(node.keeper.gathering):
+            queries = HeadQueries(transport, PeerHello, ORIGIN, checks, patience_s)
+            async for each in queries.missed(node.keeper.gathering):
                 node.take(node.keeper.learned(each))
 
     asyncio.run(take())

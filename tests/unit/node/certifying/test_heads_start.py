@@ -8,7 +8,7 @@ import pytest
 from tests.unit.proofs.world import World
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.witnesses import witness_set
-from twinledger.node.certifying.start import open_changes
+from twinledger.node.certifying.restoring import open_changes
 from twinledger.storage.heads.book import HeadBook
 
 

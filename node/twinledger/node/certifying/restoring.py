@@ -1,4 +1,4 @@
-"""Puts the keeping of heads together from what a node finds on its disk."""
+"""Rebuilds the state machine for heads from a node's stores when the node starts."""
 
 import logging
 from collections.abc import Callable
@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 
 def restore_keeper(resources: Resources, now_us: Callable[[], int]) -> HeadKeeper:
-    """Return the state machine as it was.
+    """Returns the state machine as it was before the node stopped.
 
     Raises:
         LedgerError: DIVERGED.
@@ -34,11 +34,11 @@ def restore_keeper(resources: Resources, now_us: Callable[[], int]) -> HeadKeepe
     own = OwnHeads(origin, stores.chain.trees, (stores.chain.applied_height or 0) + 1)
     mark = stores.head_mark.mark if stores.head_mark is not None else None
     owned = mark is not None and mark.key == resources.keys.witness.public_key
-    begun, after = _beginning(stores.chain, consortium.epoch, resources.genesis.consortium)
+    initial, after = _beginning(stores.chain, consortium.epoch, resources.genesis.consortium)
     newest = _newest(stores.heads, origin)
-    first, changes = open_changes(stores.heads, witness_set(begun), after)
+    first, changes = open_changes(stores.heads, witness_set(initial), after)
     certificates = ((size, stores.heads.change(size)) for size, _ in changes)
-    kept = StoredHeads(
+    stored = StoredHeads(
         signed=mark.head if mark is not None and owned and mark.origin == origin else None,
         endorsed=partial(find_endorsement, stores.chain),
         first=first,
@@ -52,15 +52,16 @@ def restore_keeper(resources: Resources, now_us: Callable[[], int]) -> HeadKeepe
         },
         evidence=[decode_evidence(raw) for raw in stores.heads.evidence()],
     )
-    keeper = restore(own, kept, now_us)
+    keeper = restore(own, stored, now_us)
     if newest is not None and size_of(newest) > keeper.gathering.size:
-        # Audit says which; here it is only made anew, as nobody must be kept out by a signature.
-        logger.warning("a certificate that was kept does not hold: others are asked for it")
+        # An audit names the bad certificate. Here it is only replaced: a bad signature must not
+        # keep a node from starting.
+        logger.warning("a stored certificate is invalid: asking other nodes for it")
     return keeper
 
 
 def _beginning(chain: ChainStore, epoch: int, genesis: Consortium) -> tuple[Consortium, int]:
-    """The first consortium of an epoch, and the size after which changes of it count."""
+    """Returns an epoch's first consortium, and the size above which changes belong to the epoch."""
     opening = opening_height(chain, epoch)
     if opening is None:
         return genesis, 0
@@ -68,38 +69,39 @@ def _beginning(chain: ChainStore, epoch: int, genesis: Consortium) -> tuple[Cons
 
 
 def opening_height(chain: ChainStore, epoch: int) -> int | None:
-    """The height of the block that opened an epoch; None for the first one."""
+    """Returns the height of the block that opened an epoch; None for the first epoch."""
     recovery = load_recovery(chain, epoch)
     return None if recovery is None else recovery.fork.height + 1
 
 
 def _newest(book: HeadBook, origin: str) -> bytes | None:
-    """The newest certificate that was kept, when it is of this epoch."""
+    """Returns the newest stored certificate, if it belongs to this epoch."""
     newest = book.newest
     of_this = newest is not None and newest.startswith(origin.encode() + b"\n")
     return newest if of_this else None
 
 
 def open_changes(
-    book: HeadBook, begun: WitnessSet, after_size: int
+    book: HeadBook, initial: WitnessSet, after_size: int
 ) -> tuple[WitnessSet, tuple[tuple[int, WitnessSet], ...]]:
-    """Return the changes of the witnesses from the last one on up to which all are certified.
+    """Returns the changes of the witnesses that the state machine still needs.
 
-    Those before it are certified for good, however many they are: nothing of them is needed.
+    They begin with the last change up to which all are certified. Earlier ones are certified for
+    good and are not loaded, however many there are.
 
     Args:
-        book: The book.
-        begun: The witnesses at the beginning of the epoch.
-        after_size: Changes above this size are of the epoch.
+        book: The stored changes and certificates.
+        initial: The witnesses at the beginning of the epoch.
+        after_size: Changes above this size belong to the epoch.
 
     Returns:
-        The witnesses before them, and (size, set after it) of each, ascending.
+        The witnesses before these changes, and (size, set after it) for each, ascending.
     """
     sizes = [height + 1 for height, _ in book.members() if height + 1 > after_size]
     certified = {size for size, _ in book.changes(after_size)}
-    behind = max(0, sum(1 for _ in takewhile(certified.__contains__, sizes)) - 1)
-    first = _set_after(book, sizes[behind - 1]) if behind else begun
-    return first, tuple([(size, _set_after(book, size)) for size in sizes[behind:]])
+    skipped = max(0, sum(1 for _ in takewhile(certified.__contains__, sizes)) - 1)
+    first = _set_after(book, sizes[skipped - 1]) if skipped else initial
+    return first, tuple([(size, _set_after(book, size)) for size in sizes[skipped:]])
 
 
 def _set_after(book: HeadBook, size: int) -> WitnessSet:
@@ -107,17 +109,17 @@ def _set_after(book: HeadBook, size: int) -> WitnessSet:
 
 
 def note_changes(chain: ChainStore, book: HeadBook) -> Callable[[Execution], None]:
-    """Return what must be called before a block is stored: the book may never know fewer changes.
+    """Returns a callback that records changes of the witnesses; call it before storing a block.
 
-    When the newest certificate is found again after a start, so are all changes of the witnesses
-    above it, whatever the chain, which is not synced, has lost.
+    The book must never know fewer changes than the chain. Then a restart that finds the newest
+    certificate also finds all changes above it, whatever the unsynced chain has lost.
     """
 
     def note(execution: Execution) -> None:
         leaf = execution.writes.get(CONSORTIUM_KEY)
         if leaf is not None:
-            before = load_consortium(chain).set_number
-            if Consortium.decode(leaf).set_number != before:
+            previous = load_consortium(chain).set_number
+            if Consortium.decode(leaf).set_number != previous:
                 book.note_members(execution.header.height, leaf)
 
     return note

@@ -1,4 +1,4 @@
-"""What a node asks others about heads: certificates it has missed, and paths on their branch."""
+"""Requests to other nodes: for missed certificates, and for consistency paths on their branch."""
 
 import asyncio
 import time
@@ -22,29 +22,29 @@ from twinledger.v1.peer_service_pb2 import (
 )
 
 PATIENCE_S: Final = 2.0
-"""How long a change of the witnesses may be uncertified here before the others are asked."""
+"""How long a change of the witnesses may stay uncertified before other nodes are asked."""
 
 Changes: TypeAlias = Sequence[tuple[int, WitnessSet]]
-"""For each change of the witnesses the size of its head, and the set that certifies that."""
+"""For each change of the witnesses: the size of its head, and the set that certifies that head."""
 
 
 @dataclass(slots=True)
-class HeadAsking:
-    """Asks, and believes nothing that does not check."""
+class HeadQueries:
+    """Sends requests about heads to other nodes, whose answers are never trusted unchecked."""
 
     transport: Transport
     hello: Callable[[], PeerHello]
     origin: str
     checks: Executor
-    """Threads that check signatures."""
+    """The threads that check signatures."""
     patience_s: float = PATIENCE_S
     _barrier: int | None = None
     _barrier_since_s: float = 0.0
 
     async def missed(self, gathering: Gathering) -> AsyncIterator[Certificate]:
-        """Yield the certificates of the changes that this node waits for, sizes ascending.
+        """Yields the certificates of the changes that this node waits for, sizes ascending.
 
-        A node that was away may have missed hundreds: once its patience is over it gets them all.
+        A node that was offline may have missed hundreds. After ``patience_s`` it fetches them all.
         """
         barrier = gathering.barrier
         if barrier != self._barrier:
@@ -56,34 +56,34 @@ class HeadAsking:
             while changes:
                 certificates = await self._certificates(peer, changes)
                 if not certificates:
-                    break  # it is away, or has no more, or what it has does not hold
+                    break  # the peer is unreachable, has no more, or sent an invalid one
                 changes = changes[len(certificates) :]
                 for certificate in certificates:
                     yield certificate
 
     async def answers(self, question: Question) -> AsyncIterator[tuple[bytes, tuple[bytes, ...]]]:
-        """What the others say: the root within the larger head's tree, and the path."""
+        """Yields each peer's unchecked answer: its root at the smaller size, and the path."""
         smaller, larger = question.smaller.signed.checkpoint, question.larger.signed.checkpoint
         for peer in self.connected():
             try:
                 yield await self.consistency(peer, smaller.size, larger.size)
             except LedgerError:
-                continue  # it is not as far, or away; the next one may know
+                continue  # the peer is behind or unreachable; try the next
 
     async def consistency(
         self, peer: Peer, first: int, second: int
     ) -> tuple[bytes, tuple[bytes, ...]]:
-        """A node's root at the first size, and the path from there to its root at the second.
+        """Returns a peer's root at the first size, and the path to its root at the second.
 
         Raises:
-            LedgerError: what it answers, or that it does not; PROOF_INVALID.
+            LedgerError: the peer's error, or that it did not answer; PROOF_INVALID.
         """
         request = GetConsistencyRequest(hello=self.hello(), first_size=first, second_size=second)
         answer = await peer.ask(request, GetConsistencyResponse)
         return answer.first_root, decode_way(answer.path)
 
     async def _certificates(self, peer: Peer, changes: Changes) -> list[Certificate]:
-        """Return what a node has of the first of these changes, up to the first that is wrong."""
+        """Returns a peer's certificates of these changes, in order, up to the first invalid one."""
         first, _ = changes[0]
         request = GetCertificatesRequest(hello=self.hello(), after_size=first - 1)
         try:
@@ -106,5 +106,5 @@ class HeadAsking:
         return certificates
 
     def connected(self) -> list[Peer]:
-        """The nodes that can be asked now."""
+        """Returns the peers that are connected now."""
         return [peer for peer in self.transport.peers.values() if peer.connected]
