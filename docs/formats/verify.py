@@ -1,4 +1,4 @@
-# One plain file for readers of the page: no types, and the page's numbers as they stand there.
+# A single plain file for readers of the specification: no types, and its numbers written out.
 # ruff: noqa: ANN001, ANN201, B905, C408, D103, INP001, N818, PLR2004, PLW2901, PTH123, RUF007, T201
 """Verifies a twinledger proof bundle, using only the standard library and PyNaCl.
 
