@@ -1,12 +1,19 @@
-"""Who is in the consortium: members, their nodes, their identities, and the genesis file.
+"""The consortium: its members, their nodes and identities, and how all of these change.
 
-What it is for: reading the genesis file, the consortium's and the identities' leaves of the agreed
-state, the operations that admit and revoke identities, and checking what its witnesses certified.
-What it never does: I/O, clocks, anything about twins, and checking the
+This package holds the consortium's records in the agreed state, the operations on them, and the
+rules for certifying heads. It never does I/O, reads a clock, deals with twins, or checks the
 signatures of transactions.
 
-Read in this order: ``nodes``, ``rules`` and ``members`` (the consortium's leaf), ``signed_file``,
-``join_file`` and ``genesis`` (where it begins), ``identities`` (who may sign, and how that
-changes), ``plan``, ``proposals`` and ``governance`` (what all decide), ``node_changes`` (what a
-member does alone), ``operations`` (all of these by kind), ``witnesses`` (who certifies heads).
+Read in this order:
+
+* ``nodes``, ``rules``, ``members``: the consortium's record; ``identities``: who may sign.
+* ``distinct``, ``storing``: the conditions for a changed record; ``convictions`` and
+  ``own_changes``: records of evidence and of each member's daily quota.
+* ``configuration``: how Raft's configuration follows the record.
+* ``witnesses``: who certifies heads, and certificates.
+* ``files/``: genesis and join files.
+* ``governance/``: changes that need a vote.
+* ``operations/``: the operations, one module for each family.
+* ``heads/``: a node's state machine for signing and certifying.
+* ``recovery/``: a new epoch after a quorum was lost.
 """

@@ -15,12 +15,12 @@ _FORM: Final = MapForm(evidence=bytes, height=int, submitter=str)
 
 @dataclass(frozen=True, slots=True)
 class Conviction:
-    """Evidence that the ledger has executed; it stays for ever.
+    """Evidence that the ledger has executed. It is never deleted.
 
     Attributes:
-        content: The evidence, canonical bytes.
+        content: The evidence, as canonical bytes.
         height: The block that disqualified the key.
-        submitter: Who brought it, the transaction's first author.
+        submitter: The first author of the transaction that submitted it.
     """
 
     content: bytes
@@ -28,7 +28,7 @@ class Conviction:
     submitter: str
 
     def encode(self) -> bytes:
-        """The canonical leaf."""
+        """Returns the canonical leaf."""
         return _FORM.encode(self.content, self.height, self.submitter)
 
     @classmethod
@@ -39,6 +39,6 @@ class Conviction:
 
 
 def convictions(state: SortedState) -> Iterator[Conviction]:
-    """All evidence that a state has, in the order of the keys it convicts."""
+    """Yields all evidence in a state, ordered by the convicted keys."""
     for _, raw in state.scan(PREFIX):
         yield Conviction.decode(raw)

@@ -1,9 +1,9 @@
-"""What no two members of a consortium may have in common: names and keys.
+"""The rule that no two members of a consortium have the same name or the same key.
 
-Only what its owner can prove to be its own: a name by the members' votes, a key by its signature
-(``ledger.key_proof``), a node's id by beginning with its member's name. Addresses and certificates
-may stand twice. Anybody can write down another's, and nobody believes them: who is reached there
-has to show a certificate of its own record.
+Only things whose ownership can be proven must be unique: a name by the members' votes, a key by its
+signature (``ledger.key_proof``), a node's id by beginning with its member's name. Addresses and
+transport certificates may occur twice. Anybody can copy another member's, but that gains nothing:
+the node that answers at an address must present a certificate from its own record.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from twinledger.consortium.members import Member
 from twinledger.ledger import names
 
 
-def common_fault(members: Sequence[Member]) -> str:
-    """What stands twice among the members; empty when nothing does."""
+def describe_duplicate(members: Sequence[Member]) -> str:
+    """Describes a name or a key that occurs twice among the members; empty if none does."""
     name = doubled([member.name for member in members])
     if name is not None:
         return f"the member {names.shown(name)} stands there twice"
@@ -28,10 +28,10 @@ def common_fault(members: Sequence[Member]) -> str:
     return "" if key is None else f"the key {key.hex()} stands there twice"
 
 
-def doubled(found: Sequence[Any]) -> Any:
-    """The first of the values that stands there twice; None when all are distinct."""
+def doubled(values: Sequence[Any]) -> Any:
+    """Returns the first value that occurs twice, or None if all are distinct."""
     seen: set[Any] = set()
-    for item in found:
+    for item in values:
         if item in seen:
             return item
         seen.add(item)

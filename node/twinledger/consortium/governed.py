@@ -1,9 +1,9 @@
-"""Governed membership: what the ledger's node set means for the configuration that orders.
+"""How Raft's configuration follows the nodes that the ledger has agreed on.
 
-The consortium's leaf names the nodes; the configuration of consensus follows it, entry by entry.
-A configuration names the height that warrants it, and every node judges it by the leaf exactly
-after that height (docs/consensus.md, "Membership"). That one configuration may follow another at
-all is the core's to check; here is only what the ledger has to say.
+The consortium's leaf names the nodes, and the configuration moves towards that set, entry by entry.
+Each configuration names its warrant, a height, and every node validates it against the leaf exactly
+after that height (docs/consensus.md, "Membership"). The consensus core checks whether one
+configuration may follow another at all; this module has only the ledger's conditions.
 """
 
 from __future__ import annotations
@@ -22,26 +22,26 @@ from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateView, decode_leaf
 
 CONFIGURATION_KEY = b"configuration"
-"""Where the state keeps the newest configuration: the entry's payload, as canonical bytes."""
+"""The state key of the newest configuration: the entry's payload, as canonical bytes."""
 
 
 def configuration_leaf(consortium: Consortium) -> bytes:
-    """The leaf that genesis writes: everybody votes."""
+    """Returns the configuration leaf that genesis writes, in which every node votes."""
     return encode(Configuration(tuple(sorted(agreed_nodes(consortium)))).encode())
 
 
 class Step(NamedTuple):
-    """What a leader proposes next, each sorted."""
+    """The voters and learners that a leader proposes next, each sorted."""
 
     voters: tuple[NodeId, ...]
     learners: tuple[NodeId, ...]
 
 
 def load_configuration(state: StateView) -> Configuration:
-    """Who orders, as a state has it.
+    """Returns the newest configuration in a state.
 
     Raises:
-        LedgerError: DATA_DAMAGED, also when the state has none: genesis writes it.
+        LedgerError: DATA_DAMAGED, also if the state has none, since genesis writes it.
     """
     payload = decode_leaf(state.get(CONFIGURATION_KEY) or b"")
     try:
@@ -53,10 +53,10 @@ def load_configuration(state: StateView) -> Configuration:
 def leave(
     state: StateView, consortium: Consortium, member: MemberName, nodes: Iterable[Node]
 ) -> Consortium:
-    """The consortium in which these nodes of a member are leaving, as far as they order now.
+    """Returns the consortium with those of these nodes marked as leaving that still order.
 
-    They leave the ledger at once and the configuration some moments later, by a majority that they
-    may be needed for. So until then the others go on hearing them.
+    They leave the ledger at once, but the configuration only a little later, by a majority for
+    which they may be needed. Until then the other nodes still accept their messages.
     """
     ordering = load_configuration(state).members
     left = [(member, node) for node in nodes if node.node_id in ordering]
@@ -65,11 +65,11 @@ def leave(
 
 
 def check_settled(consortium: Consortium) -> None:
-    """Refuses, with QUORUM_IMPOSSIBLE, another removal while a removed member's node still orders.
+    """Refuses another removal (QUORUM_IMPOSSIBLE) while a removed member's node still orders.
 
-    Those before a removal certify it. So with several removals at once too few could be left to
-    certify the first. A node that its member replaced is no obstacle, or a member could prevent its
-    own removal.
+    A removal is certified by the witnesses before it, so with several removals at once too few
+    might remain to certify the first. A node that its member replaced does not block a removal;
+    otherwise a member could prevent its own removal.
     """
     removed = [node.node_id for name, node in consortium.leaving if not consortium.member(name)]
     if removed:
@@ -78,16 +78,16 @@ def check_settled(consortium: Consortium) -> None:
 
 
 def agreed_nodes(consortium: Consortium) -> frozenset[NodeId]:
-    """The nodes that the ledger wants to vote: one for each member."""
+    """Returns the nodes that should vote according to the ledger: one for each member."""
     return frozenset(node.node_id for _, node in consortium.nodes)
 
 
 def calls_for(agreed: Collection[NodeId], current: Configuration, target: Configuration) -> bool:
-    """Whether the agreed set calls for this step.
+    """Returns whether the step from one configuration to another leads towards the agreed nodes.
 
-    Every step moves towards the set: only agreed nodes come in, a newcomer learns or votes, and
-    no agreed node that is in is demoted or dropped. Leaving a joint configuration finishes a step
-    that was called for.
+    Only agreed nodes may be added, as learners or voters, and no agreed node that is already in the
+    configuration may be demoted or dropped. Leaving a joint configuration completes a step that was
+    already accepted.
     """
     if current.joint:
         return not target.joint and target.voters == current.voters
@@ -103,9 +103,9 @@ def calls_for(agreed: Collection[NodeId], current: Configuration, target: Config
 
 
 def successors(consortium: Consortium) -> Mapping[NodeId, NodeId]:
-    """The nodes that are leaving because others take over from them, with these."""
-    now = {member: node.node_id for member, node in consortium.nodes}
-    return {node.node_id: now[name] for name, node in consortium.leaving if name in now}
+    """Maps each leaving node that was replaced to the node that replaces it."""
+    current = {member: node.node_id for member, node in consortium.nodes}
+    return {node.node_id: current[name] for name, node in consortium.leaving if name in current}
 
 
 def next_step(
@@ -114,20 +114,21 @@ def next_step(
     caught_up: Collection[NodeId],
     succeeding: Mapping[NodeId, NodeId] = MappingProxyType({}),
 ) -> Step | None:
-    """The next step of a leader towards the agreed set; None when there is none to take now.
+    """Returns a leader's next step towards the agreed nodes, or None if there is none to take now.
 
-    Newcomers learn first. Those that caught up are promoted, and everyone who is not agreed on any
-    more goes, in one step; so nobody who comes, or never comes up, holds others up. Only a node
-    that works goes on voting until the one that takes over from it has caught up.
+    New nodes first become learners. Then, in one step, those that have caught up are promoted and
+    all nodes that are no longer agreed on are removed. So a new node that is slow, or never starts,
+    delays no other change. The exception is a replaced node that still works: it keeps voting until
+    its successor has caught up.
 
-    No step is taken that would leave a majority of voters who are away: it could not be committed,
-    and neither could anything after it. Newcomers learn all the same.
+    No step is taken that would leave the voters without a responsive majority: neither it nor
+    anything after it could be committed. New nodes become learners even then.
 
     Args:
-        agreed: The nodes that the ledger wants to vote.
+        agreed: The nodes that should vote according to the ledger.
         current: The configuration in force.
-        caught_up: The nodes that answer and have what the leader has, the leader among them.
-        succeeding: The nodes that are replaced, with those that take over.
+        caught_up: The nodes that respond and have the leader's log, including the leader.
+        succeeding: The replaced nodes, each with its successor.
     """
     if current.joint:
         return None
@@ -148,11 +149,11 @@ def next_step(
 
 
 def with_votes(consortium: Consortium, configuration: Configuration) -> Consortium:
-    """The consortium after a block that carries a configuration: who votes is on record.
+    """Returns the consortium after a block that carries a configuration, with its voters recorded.
 
-    Nodes that were leaving are gone once no half of the configuration has them. A member's first
-    node cosigns from the head after the block that records its promotion, so a joint configuration
-    changes no votes yet.
+    A leaving node is dropped once neither half of the configuration has it. A joint configuration
+    changes no votes yet. A member's first node cosigns from the head after the block that records
+    its promotion.
     """
     ordering = configuration.members
     leaving = tuple(each for each in consortium.leaving if each[1].node_id in ordering)

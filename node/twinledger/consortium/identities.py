@@ -25,17 +25,17 @@ _PREFIX = "identity/"
 
 @dataclass(frozen=True, slots=True)
 class IdentityRecord:
-    """An identity as the state has it.
+    """An identity's record in the state.
 
     Attributes:
         identity: The full name, member/name.
         public_key: Its Ed25519 public key, 32 bytes.
-        role: What it may do.
+        role: Its role, which determines what it may do.
         suite: The signature suite of its key.
-        revoked: Whether it was revoked, or its member removed; it stays so for ever. What is kept
-            of an identity says only the first.
-        valid_from_us: From this block time on it may sign; 0 sets no bound.
-        valid_until_us: At this block time and later it may not; 0 sets no bound.
+        revoked: Whether it was revoked or its member was removed; both are permanent. The stored
+            leaf records only the former.
+        valid_from_us: The first block time at which it may sign; 0 for no bound.
+        valid_until_us: The first block time at which it may no longer sign; 0 for no bound.
     """
 
     identity: IdentityName
@@ -47,12 +47,12 @@ class IdentityRecord:
     valid_until_us: int = 0
 
     def valid_at(self, time_us: int) -> bool:
-        """Whether it may sign at this block time, unless it was revoked."""
+        """Returns whether a block time lies within its validity. Revocation is not considered."""
         ended = self.valid_until_us != 0 and time_us >= self.valid_until_us
         return self.valid_from_us <= time_us and not ended
 
     def within(self, consortium: Consortium) -> IdentityRecord:
-        """The identity as `find_identity` returns it, from its leaf and the consortium's."""
+        """Returns the identity, marked as revoked if its member is not in this consortium."""
         return self if consortium.member(self.member) else replace(self, revoked=True)
 
     @property
@@ -67,11 +67,11 @@ class IdentityRecord:
 
     @property
     def key(self) -> bytes:
-        """Where the state keeps it."""
+        """Its state key."""
         return identity_key(self.identity)
 
     def encode(self) -> bytes:
-        """The canonical leaf."""
+        """Returns the canonical leaf."""
         return _IDENTITY.encode(
             self.public_key,
             self.revoked,
@@ -98,21 +98,21 @@ _ROLES = frozenset(role.value for role in Role)
 
 
 def identity_key(identity: IdentityName) -> bytes:
-    """Where the state keeps an identity."""
+    """Returns the state key of an identity."""
     return f"{_PREFIX}{identity}".encode()
 
 
 def identities_at(keys: Iterable[bytes]) -> Iterator[IdentityName]:
-    """The identities among what the state keeps at these keys."""
+    """Returns the names of the identities whose state keys are among these keys."""
     prefix = _PREFIX.encode()
     return (IdentityName(key[len(prefix) :].decode()) for key in keys if key.startswith(prefix))
 
 
 def find_identity(state: StateView, identity: IdentityName) -> IdentityRecord | None:
-    """An identity, or None when it was never admitted.
+    """Returns an identity, or None if it was never admitted.
 
-    The identities of a removed member are all revoked by one look-up, so that removing it costs the
-    same however many it had.
+    The identities of a removed member are found to be revoked by one extra lookup, so that removing
+    a member costs the same however many identities it had.
     """
     raw = state.get(identity_key(identity))
     if raw is None:

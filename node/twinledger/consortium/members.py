@@ -1,4 +1,4 @@
-"""The consortium: its members at one height, and the state's leaf that every header commits to."""
+"""The consortium's record: its members at one height. Every header commits to this leaf."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ CONSORTIUM_KEY = b"consortium"
 
 @dataclass(frozen=True, slots=True)
 class Admin:
-    """One who speaks for a member: the name within the member and the public key."""
+    """An identity that acts for a member: its name within the member, and its public key."""
 
     name: str
     public_key: bytes
@@ -38,7 +38,7 @@ class Admin:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A member with its unrevoked admins and its nodes, each in the order of names."""
+    """A member with its unrevoked admins and its nodes, each ordered by name."""
 
     name: MemberName
     admins: tuple[Admin, ...]
@@ -47,23 +47,23 @@ class Member:
     """The bytes it was decoded from, kept to avoid encoding it again; empty in a changed copy."""
 
     def identity(self, admin: Admin) -> IdentityName:
-        """An admin's full name."""
+        """Returns an admin's full name."""
         return IdentityName(f"{self.name}/{admin.name}")
 
 
 @dataclass(frozen=True, slots=True)
 class Consortium:
-    """The whole consortium at one height, members in the order of their names.
+    """The whole consortium at one height.
 
     Attributes:
         name: Its name from the genesis file.
-        members: Who is in it.
-        limits: What transactions, twins and blocks may not exceed.
-        epoch: How often it recovered from a lost quorum.
-        set_number: How often its witness set changed since genesis.
-        rules: How many must sign and approve.
-        leaving: Nodes that were replaced or whose member was removed, with their members, in the
-            order of ids. They order until the configuration is without them, and count for
+        members: The members, ordered by name.
+        limits: The limits on transactions, twins and blocks.
+        epoch: How often it has recovered from a lost quorum.
+        set_number: How often its witness set has changed since genesis.
+        rules: The thresholds for certificates and votes.
+        leaving: Nodes that were replaced or whose member was removed, with their members, ordered
+            by id. They take part in ordering until they have left the configuration, and count for
             nothing else.
     """
 
@@ -82,20 +82,20 @@ class Consortium:
 
     @property
     def peers(self) -> tuple[tuple[MemberName, Node], ...]:
-        """The nodes that talk to each other, with their members: also those that are leaving."""
+        """All nodes that talk to each other, including leaving ones, with their members."""
         return (*self.nodes, *self.leaving)
 
     def member(self, name: MemberName) -> Member | None:
-        """The member of this name."""
+        """Returns the member of this name, if there is one."""
         return next((member for member in self.members if member.name == name), None)
 
     def with_member(self, changed: Member) -> Consortium:
-        """The consortium with one member's record replaced."""
+        """Returns the consortium with one member's record replaced."""
         members = tuple(changed if m.name == changed.name else m for m in self.members)
         return replace(self, members=members)
 
     def encode(self) -> bytes:
-        """The canonical leaf."""
+        """Returns the canonical leaf."""
         members: dict[str, CanonicalValue] = {
             m.name: m.entry or _encode_member(m) for m in self.members
         }
@@ -147,7 +147,7 @@ def _encode_member(member: Member) -> bytes:
     return encode({"admins": admins, "nodes": nodes})
 
 
-@lru_cache(maxsize=2 * MEMBERS_MAX)  # a change of one is followed by reading all
+@lru_cache(maxsize=2 * MEMBERS_MAX)  # after one member changes, all are read again
 def _read_member(name: str, raw: bytes) -> Member:
     match decode_leaf(raw):
         case {"admins": dict(admins), "nodes": dict(nodes), **other} if not other:
@@ -156,17 +156,17 @@ def _read_member(name: str, raw: bytes) -> Member:
                 tuple(_read_admin(admin, key) for admin, key in admins.items()),
                 tuple(read_node(node_id, node) for node_id, node in nodes.items()),
             )
-            object.__setattr__(member, "entry", raw)  # nobody else has it yet
+            object.__setattr__(member, "entry", raw)  # safe: the object is not shared yet
             return member
         case _:
             raise record_damaged()
 
 
 def _read_members(entries: dict[str, CanonicalValue]) -> tuple[Member, ...]:
-    found = [_read_member(name, raw) for name, raw in entries.items() if isinstance(raw, bytes)]
-    if len(found) != len(entries):
+    members = [_read_member(name, raw) for name, raw in entries.items() if isinstance(raw, bytes)]
+    if len(members) != len(entries):
         raise record_damaged()
-    return tuple(found)
+    return tuple(members)
 
 
 def _read_leaving(value: object) -> tuple[tuple[MemberName, Node], ...]:
@@ -197,10 +197,10 @@ def _numbers(value: dict[str, CanonicalValue], form: type[Limits | Rules]) -> di
 
 
 def load_consortium(state: StateView) -> Consortium:
-    """The consortium as a state has it.
+    """Returns the consortium in a state.
 
     Raises:
-        LedgerError: DATA_DAMAGED when the state has none: genesis writes it and nothing removes it.
+        LedgerError: DATA_DAMAGED if the state has none: genesis writes it, and nothing removes it.
     """
     raw = state.get(CONSORTIUM_KEY)
     if raw is None:
@@ -209,5 +209,5 @@ def load_consortium(state: StateView) -> Consortium:
 
 
 def consortium_hash(raw: bytes) -> bytes:
-    """What a header commits to: the hash of the canonical leaf."""
+    """Returns the hash of the canonical leaf, to which a header commits."""
     return domains.domain_hash(domains.CONSORTIUM, raw)

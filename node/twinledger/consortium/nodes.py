@@ -1,4 +1,4 @@
-"""A member's node as the consortium's leaf has it: addresses, keys, certificates."""
+"""The record of a member's node in the consortium's leaf: addresses, keys, certificates."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from twinledger.ledger.names import MemberName
 
 CERTIFICATE_BYTES_MAX: Final = 2_048
 CERTIFICATES_MAX: Final = 2
-"""Two stand side by side while a node changes from one to the other."""
+"""A node has two transport certificates while it rotates from one to the other."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeCertificate:
-    """A certificate that the node's transport may show.
+    """A transport certificate that the node may present.
 
     Attributes:
-        der: X.509, self-signed, ECDSA P-256; at most 2,048 bytes. Here it is only bytes: what
-            counts as X.509 differs between the versions of a library, and execution may not. So
-            whoever opens connections reads it, and must bear whatever a member put there.
-        valid_until_us: Until when it counts, microseconds since 1970.
+        der: X.509, self-signed, ECDSA P-256; at most 2,048 bytes. Execution treats it as opaque
+            bytes, because library versions differ in what they accept as X.509, and execution must
+            not. The code that opens connections parses it, and must tolerate any content.
+        valid_until_us: The end of its validity, in microseconds since 1970.
     """
 
     der: bytes
@@ -37,18 +37,18 @@ class Node:
     """A member's node.
 
     Attributes:
-        node_id: Its id, never used twice.
-        peer_address: Where other nodes reach it, host:port.
-        client_address: Where clients reach it, host:port.
+        node_id: Its id, which is never reused.
+        peer_address: The address for other nodes, host:port.
+        client_address: The address for clients, host:port.
         voter: Whether it takes part in ordering, and cosigns heads for its member.
-        witness_key: The Ed25519 key it cosigns heads with, 32 bytes; used for nothing else.
-        log_key: The Ed25519 key of the log's own line under a head it serves, 32 bytes.
-        certificates: One, or two while one is exchanged for the other.
-        disqualified: Whether this witness key was convicted of signing two histories: its
-            cosignatures count no more, and its member's seat is empty until it has another key.
-        previous_key: The witness key that this one took over from (``heads.endorsement``); None
-            for a member's first.
-        previous_disqualified: Whether that key before was convicted itself.
+        witness_key: The Ed25519 key with which it cosigns heads, 32 bytes; used for nothing else.
+        log_key: The Ed25519 key of the log's own line under a head that it serves, 32 bytes.
+        certificates: Its transport certificates: one, or two during a rotation.
+        disqualified: Whether this witness key was convicted of signing two histories. Its
+            cosignatures no longer count, and its member's seat is empty until it has another key.
+        previous_key: The witness key that this one replaced (``ledger.heads.endorsement``); None
+            for a member's first key.
+        previous_disqualified: Whether that previous key was itself convicted.
     """
 
     node_id: NodeId
@@ -64,24 +64,24 @@ class Node:
 
     @property
     def answers_for(self) -> bytes | None:
-        """The witness key before this one, whose heads convict this one too; None for none.
+        """The previous witness key, if its heads can convict this key too.
 
-        Or else a liar would only have to change its key. A key that was convicted itself is done
-        with: its member begins anew.
+        Otherwise a liar could escape by changing its key. A previous key that was itself convicted
+        no longer matters: its member starts afresh.
         """
         return None if self.previous_disqualified else self.previous_key
 
     @property
     def cosigns(self) -> bool:
-        """Whether it has its member's seat among those who certify heads.
+        """Whether it holds its member's seat among the witnesses.
 
-        A member's first node gets it with its vote. One that takes over from another has it at
-        once: a member does not lose its voice by replacing its node.
+        A member's first node gets the seat when it becomes a voter. A replacement gets it at once,
+        so that a member does not lose its seat by replacing its node.
         """
         return self.voter or self.previous_key is not None
 
     def value(self) -> CanonicalValue:
-        """Its place in the leaf, without its id."""
+        """Returns the node's entry in the consortium's leaf, without its id."""
         certificates: list[CanonicalValue] = [
             {"der": each.der, "valid_until_us": each.valid_until_us} for each in self.certificates
         ]
@@ -104,7 +104,7 @@ class Node:
 
 
 def read_node(node_id: str, value: CanonicalValue) -> Node:
-    """Reads a node's place in the leaf, or raises DATA_DAMAGED."""
+    """Decodes a node's entry in the consortium's leaf, or raises DATA_DAMAGED."""
     match value:
         case {
             "peer_address": str(peer_address),
@@ -132,18 +132,18 @@ def read_node(node_id: str, value: CanonicalValue) -> Node:
 
 
 def witness_name(member: MemberName, node_id: NodeId) -> str:
-    """The name a node cosigns heads under, member/node id."""
+    """Returns the name under which a node cosigns heads: member/node id."""
     return f"{member}/{node_id}"
 
 
 def check_certificate_size(der: bytes) -> None:
-    """Refuses, with BAD_CERTIFICATE, bytes that are too few or too many to be a certificate."""
+    """Raises BAD_CERTIFICATE if a transport certificate is empty or too long."""
     if not 1 <= len(der) <= CERTIFICATE_BYTES_MAX:
         raise LedgerError(Code.BAD_CERTIFICATE, f"it has 1 to {CERTIFICATE_BYTES_MAX} bytes")
 
 
 def check_node_keys(node: Node) -> None:
-    """Refuses, with BAD_KEY, a node whose keys are no keys or one and the same."""
+    """Raises BAD_KEY if the node's witness key or log key is invalid, or both are the same."""
     for key in (node.witness_key, node.log_key):
         keys.check_public_key(key)
     if node.witness_key == node.log_key:
@@ -151,12 +151,12 @@ def check_node_keys(node: Node) -> None:
 
 
 def record_damaged() -> LedgerError:
-    """The refusal of a consortium's leaf."""
+    """Returns the error for a malformed consortium leaf."""
     return LedgerError(Code.DATA_DAMAGED, "the state's consortium record is not well-formed")
 
 
 def _read_previous(other: Mapping[object, object]) -> tuple[bytes | None, bool]:
-    """The witness key before, if there was one, and whether it was disqualified."""
+    """Returns the previous witness key, if any, and whether it was disqualified."""
     match other.get("previous"):
         case None if not other:
             return None, False

@@ -1,8 +1,9 @@
-"""How often a member may do what takes no vote: change its admins, keys and node, and propose.
+"""The daily quota for a member's actions that need no vote.
 
-All of it is work for others for ever: they prove changes to new clients, certify them, and start
-with them, and look for the proposals that matter among all others. So one member alone could bury a
-consortium in them.
+These are changes of its admins, keys and node, and proposals. Each causes lasting work for the
+others: they must certify the changes, prove them to new clients and load them at start-up, and must
+find the proposals that matter among all others. Without a quota, one member alone could flood a
+consortium with them.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ _COUNTED = MapForm(count=int, day=int)
 
 
 def count_own_change(state: StateDraft, member: MemberName, time_us: int) -> None:
-    """Counts a change for the member that makes it; days are those of block times, in UTC.
+    """Counts a change against its member's quota. Days are UTC days of block time.
 
     Raises:
         LedgerError: TOO_MANY_CHANGES.

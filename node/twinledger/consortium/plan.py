@@ -1,7 +1,7 @@
-"""What a change would do, before anybody votes on it.
+"""Computes the effect of a change before anybody votes on it.
 
-The same function plans on an operator's screen and judges in execution, so that what was looked at
-is what happens.
+The same function previews a change for an operator and validates it in execution, so the change
+that was reviewed is the one that happens.
 """
 
 from __future__ import annotations
@@ -37,12 +37,12 @@ from twinledger.ledger.limits import RANGES, limits_fault
 
 @dataclass(frozen=True, slots=True)
 class Quorums:
-    """Who is needed while a consortium is as it is.
+    """The quorums of a consortium, for ordering and for certifying.
 
     Attributes:
         nodes: The nodes that order, one for each member.
-        ordering: How many of them must answer to order a block: Raft's majority.
-        cosigning: Those of them that cosign heads: all whose key is not disqualified.
+        ordering: How many of them must respond to order a block: Raft's majority.
+        cosigning: The nodes that cosign heads: all whose key is not disqualified.
         certifying: How many must cosign a head.
     """
 
@@ -53,35 +53,36 @@ class Quorums:
 
     @classmethod
     def of(cls, consortium: Consortium) -> Quorums:
-        """Of a consortium whose every member's node votes."""
+        """Returns the quorums of a consortium, assuming that every member's node votes."""
         nodes = tuple(node.node_id for _, node in consortium.nodes)
         cosigning = tuple(n.node_id for _, n in consortium.nodes if not n.disqualified)
         certifying = certificate_quorum(consortium.rules, len(nodes))
         return cls(nodes, majority(len(nodes)), cosigning, certifying)
 
     def stop_ordering(self, answering: Collection[NodeId]) -> tuple[NodeId, ...]:
-        """The nodes of which the loss of any one would stop ordering."""
+        """Returns the nodes whose loss, each on its own, would stop ordering."""
         return _fatal(self.nodes, answering, self.ordering)
 
     def stop_certifying(self, answering: Collection[NodeId]) -> tuple[NodeId, ...]:
-        """The nodes of which the loss of any one would stop certifying."""
+        """Returns the nodes whose loss, each on its own, would stop certification."""
         return _fatal(self.cosigning, answering, self.certifying)
 
 
 def _fatal(
     nodes: tuple[NodeId, ...], answering: Collection[NodeId], needed: int
 ) -> tuple[NodeId, ...]:
-    """All of the nodes when too few answer already."""
+    """Returns the responding nodes if none can be spared, or all nodes if none responds."""
     up = [node for node in nodes if node in answering]
     return () if len(up) > needed else tuple(up or nodes)
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """A change on its ground.
+    """A change together with its ground, the state that it assumes.
 
     Attributes:
-        ground: What the ledger must still stand on when it is proposed and decided, 32 bytes.
+        ground: The hash that ``ground_of`` must still give when the change is proposed and decided,
+            32 bytes.
         change: The change.
         before: The consortium now.
         after: The consortium once the change has taken effect and every member's node votes.
@@ -94,26 +95,26 @@ class Plan:
 
     @property
     def hash(self) -> bytes:
-        """What a vote names."""
+        """The hash that a vote names."""
         return plan_hash(self.ground, self.change)
 
     def certifying(self, answering: Collection[NodeId]) -> tuple[int, int]:
-        """How many nodes can certify the block of the change, and how many must.
+        """Returns how many nodes can certify the block of the change, and how many must.
 
-        Those before the change certify it, without the nodes that it takes away.
+        The witnesses before the change certify it; nodes that it removes are not counted.
         """
-        quorums, kept = Quorums.of(self.before), {node.node_id for _, node in self.after.nodes}
-        able = kept.intersection(quorums.cosigning).intersection(answering)
+        quorums, remaining = Quorums.of(self.before), {node.node_id for _, node in self.after.nodes}
+        able = remaining.intersection(quorums.cosigning).intersection(answering)
         return len(able), quorums.certifying
 
     @property
     def newcomer(self) -> Member | None:
-        """The member that comes, as the consortium will have it; None when none does."""
+        """The member that is admitted, with its future record; None for other changes."""
         return _only_in(self.after, self.before)
 
     @property
     def removed(self) -> Member | None:
-        """The member that goes; None when none does."""
+        """The member that is removed; None for other changes."""
         return _only_in(self.before, self.after)
 
     @property
@@ -123,13 +124,13 @@ class Plan:
 
 
 def plan(before: Consortium, protocol: Protocol, change: Change, height: int) -> Plan:
-    """Plans a change.
+    """Validates a change and returns its plan.
 
     Args:
-        before: The consortium.
-        protocol: The protocol.
-        change: What shall change.
-        height: The block it would be decided in.
+        before: The consortium before the change.
+        protocol: The agreed protocol.
+        change: The change.
+        height: The block in which it would be decided.
 
     Raises:
         LedgerError: NO_CHANGE, QUORUM_IMPOSSIBLE, BAD_PROPOSAL, PROTOCOL_NOT_LATER,
@@ -146,15 +147,15 @@ def plan(before: Consortium, protocol: Protocol, change: Change, height: int) ->
 
 
 def _only_in(one: Consortium, other: Consortium) -> Member | None:
-    there = {member.name for member in other.members}
-    return next((member for member in one.members if member.name not in there), None)
+    other_names = {member.name for member in other.members}
+    return next((member for member in one.members if member.name not in other_names), None)
 
 
 def ground_of(consortium: Consortium, protocol: Protocol) -> bytes:
-    """What a plan rests on: who the members are, and by which rules they decide.
+    """Returns the ground: the hash of the members' names and the rules by which they decide.
 
-    Not their admins and not their nodes: those a member changes alone, and could so bring down
-    every proposal that it does not like.
+    Admins and nodes are not part of it. A member changes those alone, and could otherwise
+    invalidate every proposal that it dislikes.
     """
     ground: CanonicalValue = {
         "epoch": consortium.epoch,
@@ -167,12 +168,12 @@ def ground_of(consortium: Consortium, protocol: Protocol) -> bytes:
 
 
 def plan_hash(ground: bytes, change: Change) -> bytes:
-    """The hash of a change on its ground."""
+    """Returns the hash of a change together with its ground."""
     return domains.domain_hash(domains.PLAN, encode([ground, change_value(change)]))
 
 
 def percent_of(rules: Rules, change: Change) -> int:
-    """The share of the members of which more must approve such a change."""
+    """Returns the percentage of the members that the approvals of this change must exceed."""
     match change:
         case AdmitMember():
             return rules.admit_member_percent
@@ -185,7 +186,7 @@ def percent_of(rules: Rules, change: Change) -> int:
 
 
 def change_value(change: Change) -> dict[str, CanonicalValue]:
-    """A change as plans are hashed and proposals are kept."""
+    """Returns a change's canonical value, as it is hashed in plans and stored in proposals."""
     match change:
         case AdmitMember(join_file):
             return {"kind": "admit_member", "join_file": join_file}
@@ -225,7 +226,7 @@ def _after(before: Consortium, change: AdmitMember | RemoveMember | ChangeRules)
 
 
 def _admitted(before: Consortium, member: Member) -> Consortium:
-    # Its node counts when it is promoted, and not before: until then it could not answer.
+    # Its node counts only once it is promoted: until then it could not respond.
     learners: tuple[Node, ...] = tuple(replace(node, voter=False) for node in member.nodes)
     members = (*before.members, replace(member, nodes=learners))
     if len(members) > MEMBERS_MAX:

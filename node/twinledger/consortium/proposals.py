@@ -1,4 +1,4 @@
-"""Proposals as the state keeps them, from the first to the last, decided ones too."""
+"""The records of proposals in the state. Decided proposals are kept too."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ COUNT_KEY: Final = b"proposals"
 
 
 class Status(StrEnum):
-    """What became of a proposal; one whose time is over stays open and takes no votes."""
+    """The status of a proposal. An expired one stays open, but accepts no votes."""
 
     OPEN = "open"
     PASSED = "passed"
@@ -37,14 +37,14 @@ class Proposal:
     """A proposal.
 
     Attributes:
-        number: From 1, in the order they were made.
-        change: What is proposed.
-        ground: What its plan rests on, 32 bytes.
-        proposer: Who made it.
-        height: The block it was made in.
+        number: Proposals are numbered from 1, in the order in which they were made.
+        change: The proposed change.
+        ground: The hash of the state that its plan assumes, 32 bytes.
+        proposer: The identity that made it.
+        height: The block in which it was made.
         expires_at_us: The last block time at which it can be voted on.
-        votes: By member: true approves. The proposer's member approves by proposing.
-        status: What became of it.
+        votes: The votes by member; True approves. The proposer's member approves by proposing.
+        status: Whether it is open, or how it ended.
         decided_height: The block that decided or withdrew it; 0 while it is open.
     """
 
@@ -65,7 +65,7 @@ class Proposal:
 
     @property
     def proposing_member(self) -> MemberName:
-        """The member of who made it."""
+        """The proposer's member."""
         return names.member_of(self.proposer)
 
     @property
@@ -74,7 +74,7 @@ class Proposal:
         return sum(self.votes.values())
 
     def encode(self) -> bytes:
-        """The canonical leaf."""
+        """Returns the canonical leaf."""
         votes: dict[str, CanonicalValue] = {str(m): vote for m, vote in self.votes.items()}
         return encode(
             {
@@ -141,31 +141,31 @@ def _damaged() -> LedgerError:
 
 
 def proposal_key(number: int) -> bytes:
-    """Where the state keeps a proposal: ten digits, so that keys sort as numbers do."""
+    """Returns a proposal's state key. It has ten digits, so that keys sort like numbers."""
     return b"proposal/%010d" % number
 
 
 def count(state: StateView) -> int:
-    """How many proposals there ever were."""
+    """Returns how many proposals were ever made."""
     return proposal_count(state.get(COUNT_KEY))
 
 
 def proposal_count(raw: bytes | None) -> int:
-    """How many proposals the value at their count's key says; None stands for none."""
-    found = 0 if raw is None else decode_leaf(raw)
-    if not isinstance(found, int):
+    """Decodes the value at COUNT_KEY; an absent value means 0."""
+    number = 0 if raw is None else decode_leaf(raw)
+    if not isinstance(number, int):
         raise _damaged()
-    return found
+    return number
 
 
 def find_proposal(state: StateView, number: int) -> Proposal | None:
-    """A proposal, or None when there is none of this number."""
+    """Returns the proposal with this number, if there is one."""
     raw = state.get(proposal_key(number))
     return None if raw is None else Proposal.decode(number, raw)
 
 
 def store_proposal(state: StateDraft, proposal: Proposal) -> None:
-    """Keeps a proposal."""
+    """Stores a proposal, and updates the count if it is new."""
     state.put(proposal_key(proposal.number), proposal.encode())
     if proposal.number > count(state):
         state.put(COUNT_KEY, encode(proposal.number))

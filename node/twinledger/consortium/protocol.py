@@ -1,7 +1,7 @@
-"""The protocol version that the members agreed on, and the height it begins at.
+"""The protocol version that the members agreed on, and the height at which it begins.
 
-Version 1 is in force from genesis on. A node that does not know a version stops before the first
-block under it: it would execute that block by other rules than the others.
+Version 1 is in force from genesis on. A node that does not know a version stops before that
+version's first block, which it would execute by different rules than the other nodes.
 """
 
 from __future__ import annotations
@@ -17,20 +17,23 @@ from twinledger.ledger.state import StateView, split_leaf
 
 PROTOCOL_KEY: Final = b"protocol"
 KNOWN_VERSIONS: Final = frozenset({1})
-"""What this program knows. A newer program is this one with another set, which is how upgrades are
-tried: whoever embeds a node says what it knows; no setting does."""
+"""The protocol versions that this program knows.
+
+Upgrades are tested by running this program with another set. Code that embeds a node can pass one;
+no setting can.
+"""
 
 _FORM: Final = MapForm(activation_height=int, before=int, version=int)
 
 
 @dataclass(frozen=True, slots=True)
 class Protocol:
-    """The state's leaf.
+    """The protocol's leaf in the state.
 
     Attributes:
         version: The newest version that was agreed on.
-        activation_height: The first block under it.
-        before: The version before that block.
+        activation_height: The first block of that version.
+        before: The version of the blocks below that height.
     """
 
     version: int = 1
@@ -38,11 +41,11 @@ class Protocol:
     before: int = 1
 
     def at(self, height: int) -> int:
-        """The version that a block is executed by."""
+        """Returns the version under which the block of a height is executed."""
         return self.version if height >= self.activation_height else self.before
 
     def changed(self, change: ChangeProtocol, height: int) -> Protocol:
-        """The leaf after a change that is decided in the block of this height.
+        """Returns the leaf after a change that is decided in the block of this height.
 
         Raises:
             LedgerError: PROTOCOL_NOT_LATER.
@@ -59,7 +62,7 @@ class Protocol:
         return Protocol(change.version, change.activation_height, self.version)
 
     def encode(self) -> bytes:
-        """The canonical leaf."""
+        """Returns the canonical leaf."""
         return _FORM.encode(self.activation_height, self.before, self.version)
 
     @classmethod
@@ -73,7 +76,7 @@ GENESIS_PROTOCOL: Final = Protocol()
 
 
 def load_protocol(state: StateView) -> Protocol:
-    """The protocol as a state has it; there is no leaf before it first changes."""
+    """Returns the protocol in a state, which has no leaf for it until it first changes."""
     raw = state.get(PROTOCOL_KEY)
     return GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
 
@@ -81,12 +84,12 @@ def load_protocol(state: StateView) -> Protocol:
 def refuse_unknown_protocol(
     state: StateView, height: int, knows: Collection[int] = KNOWN_VERSIONS
 ) -> None:
-    """Refuses, with PROTOCOL_UNKNOWN, to execute a block by rules this program does not have.
+    """Raises PROTOCOL_UNKNOWN if this program does not know a block's protocol version.
 
     Args:
         state: The state exactly before the block.
-        height: The block's.
-        knows: The versions that this program has.
+        height: The block's height.
+        knows: The versions that this program knows.
     """
     version = load_protocol(state).at(height)
     if version not in knows:

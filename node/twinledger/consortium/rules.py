@@ -1,11 +1,10 @@
-"""The rules that the members agreed on: whole numbers in the consortium's leaf.
+"""The rules that the members agreed on: integers in the consortium's leaf.
 
-A percentage says of how many members *more than that many percent* must approve: 50 is a majority,
-66 two thirds, 99 everybody, since a consortium has at
-most 99 members.
+A percentage means that *more than* that share of the members must approve: 50 is a majority, 66 is
+two thirds, and 99 is everybody, since a consortium has at most 99 members.
 
-No rule lets a single member keep the others from removing it: removing never takes more than two
-thirds, and certifying never everybody where fewer are safe.
+No rule lets a single member keep the others from removing it: a removal never needs more than two
+thirds, and a certificate never needs everybody where fewer are safe.
 """
 
 from __future__ import annotations
@@ -16,10 +15,10 @@ from typing import Final
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """How many must sign and approve, and for how long a proposal stands."""
+    """The thresholds for certificates and votes, and the lifetime of a proposal."""
 
     certificate_quorum: int = 0
-    """Members that must cosign a head at least; see the function of this name."""
+    """The least number of members that must cosign a head; see the function of this name."""
     admit_member_percent: int = 50
     """A proposal to admit a member passes when more than this share of the members approve."""
     remove_member_percent: int = 50
@@ -36,10 +35,10 @@ DEFAULT_RULES: Final = Rules()
 MEMBERS_MAX: Final = 99
 """So that 'more than 99 percent' means everybody."""
 ADMINS_MAX: Final = 20
-"""Of a member. They stand in the consortium's record, which every proof from genesis shows."""
+"""The most admins of one member. They are in the record that every proof from genesis contains."""
 
-# At either end of each, members can still pass the vote that takes it back. People in several
-# companies vote, so they have a day for it.
+# Even at either end of a range, the members can still pass a vote that reverts the value. People in
+# several companies must vote, so a proposal lives for at least a day.
 RULE_RANGES: Final[dict[str, tuple[int, int]]] = {
     "certificate_quorum": (0, MEMBERS_MAX),
     "admit_member_percent": (50, 99),
@@ -51,7 +50,7 @@ RULE_RANGES: Final[dict[str, tuple[int, int]]] = {
 
 
 def default_quorum(members: int) -> int:
-    """Members that must cosign a head so that two quorums share one outside any f liars.
+    """Returns the smallest quorum such that any two quorums share a member outside any f liars.
 
     floor((n + f) / 2) + 1 with f = floor((n - 1) / 3).
     """
@@ -60,14 +59,14 @@ def default_quorum(members: int) -> int:
 
 
 def certificate_quorum(rules: Rules, members: int) -> int:
-    """The members that must cosign a head under these rules.
+    """Returns how many members must cosign a head under these rules.
 
-    The rule raises the default, up to all members but one: with everybody, any member could stop
-    certifying for ever, for its own removal would have to be certified as well.
+    The rule can raise the default up to all members but one. If everybody had to sign, any member
+    could stop certification for ever, because its own removal would have to be certified too.
     """
     return max(default_quorum(members), min(rules.certificate_quorum, members - 1))
 
 
 def passes(approvals: int, members: int, percent: int) -> bool:
-    """Whether so many approvals are more than so many percent of the members."""
+    """Returns whether the approvals are more than this percentage of the members."""
     return approvals * 100 > percent * members

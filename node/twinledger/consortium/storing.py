@@ -1,8 +1,9 @@
-"""Keeping a changed consortium: its set number, and what is dead for ever.
+"""Checks and stores a changed consortium: its set number, dead names and keys, endorsements.
 
-A node id, a witness key or a log key that once left the consortium never comes back: somebody may
-still hold what was signed with it, or the key itself. Nor does the name of a member: identities,
-twins, rules and proposals name members, and would mean whoever took the name.
+A node id, a witness key or a log key that has left the consortium is *dead* and never comes back:
+somebody may still hold the key, or something that was signed with it. The same goes for a member's
+name: identities, twins, rules and proposals refer to members by name, and would then refer to the
+name's new owner.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from twinledger.consensus import NodeId
-from twinledger.consortium.distinct import common_fault
+from twinledger.consortium.distinct import describe_duplicate
 from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Consortium, Member, Node
 from twinledger.consortium.nodes import check_certificate_size, check_node_keys
 from twinledger.consortium.rules import certificate_quorum
@@ -29,18 +30,18 @@ _ENDORSEMENT = MapForm(
 
 
 def store(state: StateDraft, before: Consortium, after: Consortium) -> None:
-    """Keeps the consortium; its set number moves on when who certifies changed."""
+    """Stores a changed consortium, with a new set number if its witness set changed."""
     state.put(CONSORTIUM_KEY, numbered(before, after).encode())
 
 
 def numbered(before: Consortium, after: Consortium) -> Consortium:
-    """The consortium after a change, its set number one higher when who certifies changed."""
+    """Returns the changed consortium, its set number one higher if its witness set changed."""
     number = before.set_number + (_certifying(before) != _certifying(after))
     return replace(after, set_number=number)
 
 
 def _certifying(consortium: Consortium) -> tuple[object, ...]:
-    """The quorum and, for each node that cosigns heads, its keys and its member's admins."""
+    """Returns the quorum rule and, for each node that cosigns, its key and its member's admins."""
     seats = [
         (member.name, node.node_id, node.witness_key, node.disqualified, member.admins)
         for member in consortium.members
@@ -51,9 +52,9 @@ def _certifying(consortium: Consortium) -> tuple[object, ...]:
 
 
 def check_quorum(after: Consortium) -> None:
-    """Refuses, with QUORUM_IMPOSSIBLE, a consortium with fewer witness keys than its quorum.
+    """Raises QUORUM_IMPOSSIBLE if a consortium has fewer usable witness keys than its quorum.
 
-    Nothing could be certified until a member brings in another key.
+    Nothing could then be certified until a member registers another key.
     """
     seats = [node for _, node in after.nodes if node.cosigns]
     able = sum(not node.disqualified for node in seats)
@@ -64,10 +65,10 @@ def check_quorum(after: Consortium) -> None:
 
 
 def check_certified_without(before: Consortium, removed: MemberName) -> None:
-    """Refuses, with QUORUM_IMPOSSIBLE, a removal that could only be certified by who is removed.
+    """Raises QUORUM_IMPOSSIBLE if a removal could only be certified with the removed member.
 
-    Those before a change certify it. Nobody can count on a member that was voted out; and one of a
-    disqualified key that is voted out next could not bring the key that is missing.
+    The witnesses before a change certify it, and a member that was voted out cannot be relied on.
+    If its key is disqualified, it could not even register the missing key any more.
     """
     seats = [(member, node) for member, node in before.nodes if node.cosigns]
     able = sum(not node.disqualified and member != removed for member, node in seats)
@@ -78,13 +79,13 @@ def check_certified_without(before: Consortium, removed: MemberName) -> None:
 
 
 def check_distinct(members: Sequence[Member]) -> None:
-    """Refuses, with MEMBER_CONFLICT, what two parts of a consortium must not share."""
-    if fault := common_fault(members):
+    """Raises MEMBER_CONFLICT if a member's name or a key occurs twice."""
+    if fault := describe_duplicate(members):
         raise LedgerError(Code.MEMBER_CONFLICT, fault)
 
 
 def check_new_member(state: StateView, member: Member) -> None:
-    """Refuses a member whose name, or whose node's id or a key of which is dead.
+    """Refuses a member whose name, node id or any key is dead.
 
     Raises:
         LedgerError: MEMBER_NAME_USED, NODE_ID_USED, KEY_USED.
@@ -97,12 +98,12 @@ def check_new_member(state: StateView, member: Member) -> None:
 
 
 def is_removed(state: StateView, name: MemberName) -> bool:
-    """Whether a member of this name was removed."""
+    """Returns whether a member of this name was removed."""
     return state.get(_DEAD_MEMBERS + name.encode()) is not None
 
 
 def removed_members(keys: Iterable[bytes]) -> Iterator[MemberName]:
-    """The members of whose removal the state keeps a record at these keys."""
+    """Returns the removed members whose ``dead-member`` keys are among these state keys."""
     start = len(_DEAD_MEMBERS)
     return (MemberName(key[start:].decode()) for key in keys if key.startswith(_DEAD_MEMBERS))
 
@@ -113,20 +114,20 @@ def check_new_node(state: StateView, node: Node) -> None:
     Raises:
         LedgerError: NODE_ID_USED, KEY_USED.
     """
-    if state.get(_node_key(node.node_id)) is not None:
+    if state.get(_dead_node(node.node_id)) is not None:
         raise LedgerError(Code.NODE_ID_USED, node.node_id)
     check_keys_unused(state, _keys(node))
 
 
 def check_keys_unused(state: StateView, keys: Iterable[bytes]) -> None:
-    """Refuses, with KEY_USED, a key that is dead."""
+    """Raises KEY_USED if one of the keys is dead."""
     for key in keys:
-        if state.get(_key_key(key)) is not None:
+        if state.get(_dead_key(key)) is not None:
             raise LedgerError(Code.KEY_USED, key.hex())
 
 
 def check_record(node: Node) -> None:
-    """Refuses a node's record that could not stand in a genesis file.
+    """Refuses a node's record that would not be valid in a genesis file.
 
     Raises:
         LedgerError: BAD_KEY, BAD_CERTIFICATE.
@@ -137,9 +138,9 @@ def check_record(node: Node) -> None:
 
 
 def bury_member(state: StateDraft, member: Member, height: int) -> None:
-    """Makes a member's name and its node's id dead for ever, and all keys that speak for it.
+    """Marks a member's name, its node's id and the keys of its node and admins as dead.
 
-    With the name its identities are revoked (``identities.find_identity``).
+    The dead name also revokes its identities (``identities.find_identity``).
     """
     state.put(_DEAD_MEMBERS + member.name.encode(), encode(height))
     for node in member.nodes:
@@ -148,19 +149,19 @@ def bury_member(state: StateDraft, member: Member, height: int) -> None:
 
 
 def bury_node(state: StateDraft, node: Node, height: int) -> None:
-    """Makes a node's id and keys dead for ever."""
-    state.put(_node_key(node.node_id), encode(height))
+    """Marks a node's id and keys as dead."""
+    state.put(_dead_node(node.node_id), encode(height))
     bury_keys(state, _keys(node), height)
 
 
 def bury_keys(state: StateDraft, keys: Iterable[bytes], height: int) -> None:
-    """Makes keys dead for ever."""
+    """Marks keys as dead."""
     for key in keys:
-        state.put(_key_key(key), encode(height))
+        state.put(_dead_key(key), encode(height))
 
 
 def find_endorsement(state: StateView, key: bytes) -> Endorsement | None:
-    """The endorsement by which an admin's key came in, or by which a witness's key went."""
+    """Returns the endorsement that introduced this admin key, or that replaced this witness key."""
     raw = state.get(_endorsement_key(key))
     return None if raw is None else decode_endorsement(raw)
 
@@ -171,75 +172,83 @@ def decode_endorsement(raw: bytes) -> Endorsement:
     return Endorsement(previous_key, public_key, name, signer_key, signature)
 
 
-def bring_in(
-    state: StateDraft, member: Member, admin: Admin, given: KeyEndorsement | None, origin: str
+def store_admin_endorsement(
+    state: StateDraft, member: Member, admin: Admin, supplied: KeyEndorsement | None, origin: str
 ) -> None:
-    """Keeps the endorsement of a key that an admin of a member has from now on.
+    """Checks and stores the endorsement of an admin's new key.
 
     Args:
-        state: Where to.
-        member: The member, its admins as they are before the change.
-        admin: The admin with its new key, or a new one.
-        given: What came with the operation.
+        state: The state to write to.
+        member: The member, with its admins as they are before the change.
+        admin: The new admin, or an existing one with its new key.
+        supplied: The endorsement in the operation.
         origin: The log whose heads the member's witness signs.
 
     Raises:
         LedgerError: BAD_ENDORSEMENT.
     """
-    made = _endorsed(member, None, admin.public_key, member.identity(admin), given, origin)
-    _keep_endorsement(state, made.public_key, made)
+    endorsement = _checked_endorsement(
+        member, None, admin.public_key, member.identity(admin), supplied, origin
+    )
+    _store_endorsement(state, endorsement.public_key, endorsement)
 
 
-def take_over(
+def store_witness_endorsement(
     state: StateDraft,
     member: Member,
     keys: tuple[bytes, bytes],
     name: str,
-    given: KeyEndorsement | None,
+    supplied: KeyEndorsement | None,
     origin: str,
 ) -> None:
-    """Keeps the endorsement by which a member's witness key takes over from another.
+    """Checks and stores the endorsement by which a member's witness key replaces another.
 
     Args:
-        state: Where to.
-        member: The member, its admins as they are before the change.
-        keys: The key before, and the new one.
-        name: The witness that has the new one.
-        given: What came with the operation.
+        state: The state to write to.
+        member: The member, with its admins as they are before the change.
+        keys: The previous key and the new one.
+        name: The name of the witness that has the new key.
+        supplied: The endorsement in the operation.
         origin: The log whose heads the witness signs.
 
     Raises:
         LedgerError: BAD_ENDORSEMENT.
     """
-    made = _endorsed(member, *keys, name, given, origin)
-    _keep_endorsement(state, made.previous_key, made)
+    endorsement = _checked_endorsement(member, *keys, name, supplied, origin)
+    _store_endorsement(state, endorsement.previous_key, endorsement)
 
 
-def _endorsed(
+def _checked_endorsement(
     member: Member,
     previous_key: bytes | None,
     public_key: bytes,
     name: str,
-    given: KeyEndorsement | None,
+    supplied: KeyEndorsement | None,
     origin: str,
 ) -> Endorsement:
-    """The endorsement that came with an operation, checked; without a previous key an admin's."""
+    """Checks an operation's endorsement. Without a previous key it is that of an admin's key."""
     admins = {admin.name: admin.public_key for admin in member.admins}
-    if given is None or given.admin not in admins:
+    if supplied is None or supplied.admin not in admins:
         raise LedgerError(Code.BAD_ENDORSEMENT, f"{member.name} must endorse the key of {name}")
-    signer_key = admins[given.admin]
-    made = Endorsement(previous_key or signer_key, public_key, name, signer_key, given.signature)
+    signer_key = admins[supplied.admin]
+    endorsement = Endorsement(
+        previous_key or signer_key, public_key, name, signer_key, supplied.signature
+    )
     try:
-        made.check(origin)
+        endorsement.check(origin)
     except LedgerError:
-        detail = f"the signature of {member.name}/{given.admin} is not of this change"
+        detail = f"the signature of {member.name}/{supplied.admin} is not of this change"
         raise LedgerError(Code.BAD_ENDORSEMENT, detail) from None
-    return made
+    return endorsement
 
 
-def _keep_endorsement(state: StateDraft, key: bytes, made: Endorsement) -> None:
+def _store_endorsement(state: StateDraft, key: bytes, endorsement: Endorsement) -> None:
     leaf = _ENDORSEMENT.encode(
-        made.name, made.previous_key, made.public_key, made.signature, made.signer_key
+        endorsement.name,
+        endorsement.previous_key,
+        endorsement.public_key,
+        endorsement.signature,
+        endorsement.signer_key,
     )
     state.put(_endorsement_key(key), leaf)
 
@@ -248,7 +257,7 @@ def _keys(node: Node) -> tuple[bytes, bytes]:
     return node.witness_key, node.log_key
 
 
-def _node_key(node_id: NodeId) -> bytes:
+def _dead_node(node_id: NodeId) -> bytes:
     return f"dead-node/{node_id}".encode()
 
 
@@ -256,5 +265,5 @@ def _endorsement_key(key: bytes) -> bytes:
     return f"endorsement/{key.hex()}".encode()
 
 
-def _key_key(key: bytes) -> bytes:
+def _dead_key(key: bytes) -> bytes:
     return f"dead-key/{key.hex()}".encode()

@@ -27,15 +27,15 @@ from twinledger.ledger.names import MemberName
 
 @dataclass(frozen=True, slots=True)
 class Witness:
-    """A member's voice in certificates.
+    """A member's seat among those who certify heads.
 
     Attributes:
-        member: Whose it is.
-        name: How it signs, ``member/node``.
+        member: The member.
+        name: The name under which it signs, ``member/node``.
         public_key: Its witness key, 32 bytes of Ed25519.
-        disqualified: Whether the key was convicted: its seat counts, its signatures do not.
+        disqualified: Whether the key was convicted. Its seat still counts, its signatures do not.
         admins: The member's admins, who may endorse the next key.
-        answers_for: The key before, whose heads convict this one too; None for none.
+        answers_for: The previous key, if its heads can convict this key too.
     """
 
     member: MemberName
@@ -53,16 +53,16 @@ class Witness:
 
 @dataclass(frozen=True)
 class WitnessSet:
-    """The seats of those who certify at one height, and how many of them make a certificate.
+    """The seats that certify heads at one height, and how many of them make a certificate.
 
-    Making one raises CERTIFICATE_INVALID when no set of witnesses can be like this.
+    The constructor raises CERTIFICATE_INVALID if the seats or the quorum are not a valid set.
     """
 
     seats: tuple[Witness, ...]
     quorum: int
 
     def __post_init__(self) -> None:
-        # A cosignature does not commit to its witness's name, so one key must not speak twice.
+        # A cosignature does not commit to its witness's name, so one key must not hold two seats.
         for part in ("member", "name", "public_key"):
             if len({getattr(seat, part) for seat in self.seats}) != len(self.seats):
                 raise LedgerError(Code.CERTIFICATE_INVALID, "two witnesses share a name or a key")
@@ -71,7 +71,7 @@ class WitnessSet:
 
     @cached_property
     def witnesses(self) -> tuple[Witness, ...]:
-        """Those whose keys are not disqualified."""
+        """The seats whose keys are not disqualified."""
         return tuple([seat for seat in self.seats if not seat.disqualified])
 
     @cached_property
@@ -87,12 +87,12 @@ class WitnessSet:
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """A head with the cosignatures of a quorum, and the note's bytes that hold them.
+    """A head with the cosignatures of a quorum.
 
     Attributes:
         checkpoint: The head.
-        cosignatures: By the witnesses' names, ascending.
-        raw: The note.
+        cosignatures: The cosignatures, ordered by the witnesses' names.
+        raw: The signed note that contains both.
     """
 
     checkpoint: Checkpoint
@@ -100,20 +100,20 @@ class Certificate:
     raw: bytes
 
     def encode(self) -> bytes:
-        """The note's bytes."""
+        """Returns the note's bytes."""
         return self.raw
 
 
 def witness_set(consortium: Consortium) -> WitnessSet:
-    """The witnesses of a consortium: each member's node, where it has one that cosigns.
+    """Returns the witnesses of a consortium: each member's node, if it has one that cosigns.
 
     A member counts from the block that records its first node's promotion, not from its admission,
-    and goes on counting while it replaces that node. A disqualified key is no witness, but its
-    member's seat counts as before: the quorum is that of all seats, or else whoever convicts one
-    liar would make it easier for the others.
+    and keeps counting while it replaces that node. A disqualified key is not a witness, but its
+    member's seat still counts for the quorum. Otherwise convicting one liar would lower the number
+    of signatures that the other liars need.
 
     Raises:
-        LedgerError: CERTIFICATE_INVALID, when no set of witnesses can be like this.
+        LedgerError: CERTIFICATE_INVALID if they do not form a valid set.
     """
     seats = tuple(
         Witness(
@@ -134,17 +134,17 @@ def witness_set(consortium: Consortium) -> WitnessSet:
 def eligible_keys(
     certifying: WitnessSet, find: Callable[[bytes], Endorsement | None]
 ) -> dict[bytes, tuple[Endorsement, ...]]:
-    """The keys that may certify a head, each with the endorsements that make verifiers know it.
+    """Returns the keys that may certify a head, each with the endorsements that lead to it.
 
     Args:
         certifying: The set that certifies the head.
-        find: Returns what the ledger has of a key, as `find_endorsement` does; it checked the
-            signatures when it took them.
+        find: Returns the ledger's endorsement for a key, as `find_endorsement` does. The ledger
+            checked the signatures when it stored them.
     """
     keys: dict[bytes, tuple[Endorsement, ...]] = {
         witness.public_key: () for witness in certifying.witnesses
     }
-    # A chain may begin at a disqualified key: the seat is the member's, and it has another one now.
+    # A chain may begin at a disqualified key: the seat is the member's, which has a new key now.
     for seat in certifying.seats:
         for chain in chains(seat.public_key, seat.admin_keys, find):
             keys[chain[-1].public_key] = chain
@@ -154,31 +154,31 @@ def eligible_keys(
 def certify(
     witness_set: WitnessSet, checkpoint: Checkpoint, cosignatures: Iterable[Cosignature]
 ) -> Certificate:
-    """Makes the certificate of a head from valid cosignatures, one for each member at most.
+    """Makes a head's certificate from cosignatures that the caller checked, one for each member.
 
     Raises:
-        LedgerError: QUORUM_MISSING. Signatures are the caller's to check, when they come in.
+        LedgerError: QUORUM_MISSING.
     """
-    # Endorsements are long, and a note's size is bounded: no more of them than the quorum needs.
-    found = sorted(cosignatures, key=lambda made: len(made.endorsements))[:MAX_LINES]
-    _check_quorum(witness_set, len(found))
+    # Endorsements are long and a note's size is limited, so use no more than the quorum needs.
+    candidates = sorted(cosignatures, key=lambda each: len(each.endorsements))[:MAX_LINES]
+    _check_quorum(witness_set, len(candidates))
     needed = [
-        made
-        for number, made in enumerate(found)
-        if number < witness_set.quorum or not made.endorsements
+        each
+        for number, each in enumerate(candidates)
+        if number < witness_set.quorum or not each.endorsements
     ]
-    ordered = tuple(sorted(needed, key=lambda made: made.name))
-    lines = [made.line(seat_of(witness_set, made.name).public_key) for made in ordered]
+    ordered = tuple(sorted(needed, key=lambda each: each.name))
+    lines = [each.line(seat_of(witness_set, each.name).public_key) for each in ordered]
     return Certificate(checkpoint, ordered, encode_note(checkpoint.encode(), lines))
 
 
 def check_certificate(raw: bytes, witness_set: WitnessSet, origin: str) -> Certificate:
-    """Reads and checks a certificate: one bad line refuses it, whatever the others are.
+    """Parses and checks a certificate. One bad line invalidates it, however many are good.
 
     Args:
         raw: The note's bytes; they may be hostile.
         witness_set: The witnesses that were in force before the head's newest block.
-        origin: The log that the head must be of.
+        origin: The origin that the head must have.
 
     Raises:
         LedgerError: CERTIFICATE_INVALID or QUORUM_MISSING.
@@ -195,10 +195,10 @@ def check_certificate(raw: bytes, witness_set: WitnessSet, origin: str) -> Certi
 
 
 def seat_of(witness_set: WitnessSet, name: str) -> Witness:
-    """The seat that a name speaks for: the witness's own, or that of its member's key before.
+    """Returns the seat for a signer's name: that witness's own, or else its member's.
 
     Raises:
-        LedgerError: CERTIFICATE_INVALID, when the member has none.
+        LedgerError: CERTIFICATE_INVALID if the member has no seat.
     """
     seat = witness_set.by_name.get(name) or witness_set.by_member.get(member_of(name))
     if seat is None:
@@ -207,7 +207,7 @@ def seat_of(witness_set: WitnessSet, name: str) -> Witness:
 
 
 def member_of(name: str) -> MemberName:
-    """The member of a witness's name."""
+    """Returns the member in a witness's name."""
     return MemberName(name.partition("/")[0])
 
 
@@ -216,8 +216,8 @@ def _checked(line: NoteLine, checkpoint: Checkpoint, witness_set: WitnessSet) ->
     cosignature = Cosignature.of_line(line, seat.public_key)
     if cosignature.endorsements:
         chain = cosignature.endorsements
-        led = follow_chain(chain, seat.public_key, seat.admin_keys, checkpoint.origin)
-        if led != chain[-1].public_key:
+        endorsed_key = follow_chain(chain, seat.public_key, seat.admin_keys, checkpoint.origin)
+        if endorsed_key != chain[-1].public_key:
             raise LedgerError(Code.CERTIFICATE_INVALID, f"{line.name} shows no witness's key")
     elif line.name not in witness_set.by_name:
         raise LedgerError(Code.CERTIFICATE_INVALID, f"{line.name} is no witness of this head")
@@ -230,9 +230,9 @@ def _checked(line: NoteLine, checkpoint: Checkpoint, witness_set: WitnessSet) ->
 
 
 def _check_distinct(cosignatures: Sequence[Cosignature], witness_set: WitnessSet) -> None:
-    """Refuses two lines for one member, a key and its successor, and two members with one key."""
-    members = {member_of(made.name) for made in cosignatures}
-    signing = {made.key(seat_of(witness_set, made.name).public_key) for made in cosignatures}
+    """Refuses two lines of one member (a key and its successor), or one key for two members."""
+    members = {member_of(each.name) for each in cosignatures}
+    signing = {each.key(seat_of(witness_set, each.name).public_key) for each in cosignatures}
     if not len(members) == len(signing) == len(cosignatures):
         raise LedgerError(Code.CERTIFICATE_INVALID, "two of its lines speak for one member")
 
@@ -248,5 +248,5 @@ def _read_head(note: SignedNote, origin: str) -> Checkpoint:
 
 def _check_quorum(witness_set: WitnessSet, signed: int) -> None:
     if signed < witness_set.quorum:
-        known, needed = len(witness_set.witnesses), witness_set.quorum
-        raise LedgerError(Code.QUORUM_MISSING, f"{signed} of {known} signed, {needed} must")
+        total, needed = len(witness_set.witnesses), witness_set.quorum
+        raise LedgerError(Code.QUORUM_MISSING, f"{signed} of {total} signed, {needed} must")

@@ -14,7 +14,7 @@ from tests.unit.execution.chain import Chain, Judged, MemoryState, identities, j
 from tests.unit.execution.hostile import Hostile, copied, founded
 from tests.unit.ledger.wire import create
 from twinledger.consensus import EntryKind
-from twinledger.consortium.distinct import common_fault
+from twinledger.consortium.distinct import describe_duplicate
 from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
@@ -54,7 +54,7 @@ def check_state(chain: Chain) -> None:
         assert len(properties(state, TwinId(twin.twin_id))) == twin.property_count
         relationships(state, TwinId(twin.twin_id))
     consortium = load_consortium(state)
-    assert common_fault(consortium.members) == ""
+    assert describe_duplicate(consortium.members) == ""
     assert witness_set(consortium).quorum > 0
     check_quorum(consortium)
     standing = [record for record in identities(state) if not record.revoked]

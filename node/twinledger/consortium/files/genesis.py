@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from twinledger.consortium.distinct import common_fault, doubled
+from twinledger.consortium.distinct import describe_duplicate, doubled
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.files.member_json import member_content, read_member
 from twinledger.consortium.files.signed_file import SignatureLine, SignedFile
@@ -262,6 +262,6 @@ def _members(value: Any) -> tuple[Member, ...]:
     if len(value) > MEMBERS_MAX:
         raise _JSON.refusal(f"there are more than {MEMBERS_MAX} members")
     members = [read_member(_JSON, item, f"members[{i}]") for i, item in enumerate(value)]
-    if fault := common_fault(members):
+    if fault := describe_duplicate(members):
         raise LedgerError(Code.GENESIS_DOUBLED, fault)
     return tuple(sorted(members, key=lambda member: member.name))

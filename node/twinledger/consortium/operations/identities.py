@@ -15,11 +15,11 @@ from twinledger.consortium.operations.kind import (
 from twinledger.consortium.own_changes import count_own_change
 from twinledger.consortium.rules import ADMINS_MAX
 from twinledger.consortium.storing import (
-    bring_in,
     bury_keys,
     check_distinct,
     check_keys_unused,
     store,
+    store_admin_endorsement,
 )
 from twinledger.ledger import keys, names
 from twinledger.ledger.errors import Code, LedgerError
@@ -218,7 +218,9 @@ def _put_admin(
         raise LedgerError(Code.TOO_MANY_ADMINS, f"{member.name} has {len(others)}")
     check_keys_unused(state, [record.public_key])
     admin = Admin(record.name, record.public_key)
-    bring_in(state, member, admin, endorsement, origin_of(context.chain_id, consortium.epoch))
+    store_admin_endorsement(
+        state, member, admin, endorsement, origin_of(context.chain_id, consortium.epoch)
+    )
     after = consortium.with_member(replace(member, admins=(*others, admin)))
     check_distinct(after.members)
     store(state, consortium, after)

@@ -28,7 +28,7 @@ from twinledger.consortium.storing import (
     check_new_node,
     check_record,
     store,
-    take_over,
+    store_witness_endorsement,
 )
 from twinledger.ledger import keys, names
 from twinledger.ledger.errors import Code, LedgerError
@@ -257,7 +257,7 @@ def _succeed(
     if not before.cosigns:
         return after
     name, keys = witness_name(member.name, after.node_id), (before.witness_key, after.witness_key)
-    take_over(state, member, keys, name, given, origin)
+    store_witness_endorsement(state, member, keys, name, given, origin)
     return replace(
         after, previous_key=before.witness_key, previous_disqualified=before.disqualified
     )

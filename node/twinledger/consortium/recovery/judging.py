@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from twinledger.consortium.distinct import common_fault
+from twinledger.consortium.distinct import describe_duplicate
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
@@ -97,7 +97,7 @@ def _new_consortium(recovery: RecoveryFile, consortium: Consortium) -> Consortiu
         replace(member, nodes=(brought[member.name],) if member.name in brought else ())
         for member in consortium.members
     )
-    if fault := common_fault(members):
+    if fault := describe_duplicate(members):
         raise LedgerError(Code.MEMBER_CONFLICT, fault)
     after = replace(
         consortium,

@@ -1,4 +1,4 @@
-"""What a block wrote into the state, here and as certified: the first difference, in words."""
+"""Describes the first difference between a block's writes on this node and the certified ones."""
 
 from collections.abc import Iterator
 
@@ -20,12 +20,12 @@ from twinledger.v1.peer_service_pb2 import StateValue
 
 
 def changed_keys(trees: ChainTrees, block: StoredBlock, height: int) -> list[bytes]:
-    """Return the keys of the state tree that a block wrote, as far as this node can tell."""
-    found = dict.fromkeys(_subjects(block))
+    """Returns the keys of the state tree that a block wrote, as far as this node knows them."""
+    keys = dict.fromkeys(_subjects(block))
     for key in trees.replaced_keys(height):
         position = leaf_position(key, Code.DATA_DAMAGED)
-        found[twin_key(position.twin_id) if position else key] = None
-    return list(found)[:KEYS_MAX]
+        keys[twin_key(position.twin_id) if position else key] = None
+    return list(keys)[:KEYS_MAX]
 
 
 def _subjects(block: StoredBlock) -> Iterator[bytes]:
@@ -38,10 +38,12 @@ def _subjects(block: StoredBlock) -> Iterator[bytes]:
 def state_difference(
     trees: ChainTrees, key: bytes, certified: StateValue, header: BlockHeader
 ) -> str | None:
-    """Return how a value differs from the certified one, which is proven here; None when not.
+    """Checks a peer's proof of a certified value, and describes how this node's value differs.
+
+    Returns None if the values are equal.
 
     Raises:
-        LedgerError: PROOF_INVALID, when the answer is not what was certified.
+        LedgerError: PROOF_INVALID if the peer's answer is not the certified value.
     """
     value = certified.value if certified.HasField("value") else None
     _verify(key, value, certified.proof, header)
@@ -50,7 +52,8 @@ def state_difference(
         return _twin_difference(trees, key, own, value, certified, header.height)
     if own == value:
         return None
-    return f"'{key.decode(errors='replace')}' is {_words(own)} here, {_words(value)} certified"
+    ours, theirs = _describe_value(own), _describe_value(value)
+    return f"'{key.decode(errors='replace')}' is {ours} here, {theirs} certified"
 
 
 def _verify(key: bytes, value: bytes | None, proof: bytes, header: BlockHeader) -> None:
@@ -70,10 +73,10 @@ def _twin_difference(
     ours = twin_leaves(lambda prefix: trees.values_at(prefix, height).items(), twin_id)
     for leaf_key in sorted(theirs.keys() | ours.keys()):
         noun = twin_leaf_kind(leaf_key, Code.PROOF_INVALID).name
-        found = _leaf_difference(noun, ours.get(leaf_key), theirs.get(leaf_key))
-        if found is not None:
-            return f"twin {twin_id}, {leaf_key.decode(errors='replace')}: {found}"
-    return None if own == value else f"twin {twin_id}: its own record is another"
+        difference = _leaf_difference(noun, ours.get(leaf_key), theirs.get(leaf_key))
+        if difference is not None:
+            return f"twin {twin_id}, {leaf_key.decode(errors='replace')}: {difference}"
+    return None if own == value else f"twin {twin_id}: its own record differs"
 
 
 def _leaf_difference(noun: str, own: TwinLeaf | None, certified: TwinLeaf | None) -> str | None:
@@ -84,7 +87,7 @@ def _leaf_difference(noun: str, own: TwinLeaf | None, certified: TwinLeaf | None
         by = _transaction(here or there)
     else:
         by = f"{_transaction(here)} here, {_transaction(there)} certified"
-    ours, theirs = _shown(noun, here), _shown(noun, there)
+    ours, theirs = _describe_record(noun, here), _describe_record(noun, there)
     return f"{ours} here, {theirs} certified, written by transaction {by}"
 
 
@@ -98,7 +101,7 @@ def _record(leaf: TwinLeaf | None) -> dict[str, CanonicalValue]:
     return record if isinstance(record, dict) else {"value": record}
 
 
-def _shown(noun: str, record: dict[str, CanonicalValue]) -> str:
+def _describe_record(noun: str, record: dict[str, CanonicalValue]) -> str:
     if not record:
         return "nothing"
     return repr(record["value"]) if "value" in record else f"a {noun}"
@@ -106,9 +109,9 @@ def _shown(noun: str, record: dict[str, CanonicalValue]) -> str:
 
 def _transaction(record: dict[str, CanonicalValue]) -> str:
     origin = record.get("origin")
-    found = origin.get("transaction") if isinstance(origin, dict) else None
-    return found.hex() if isinstance(found, bytes) else "unknown"
+    transaction_id = origin.get("transaction") if isinstance(origin, dict) else None
+    return transaction_id.hex() if isinstance(transaction_id, bytes) else "unknown"
 
 
-def _words(value: bytes | None) -> str:
+def _describe_value(value: bytes | None) -> str:
     return "nothing" if value is None else f"{len(value)} bytes ({value[:16].hex()}...)"
