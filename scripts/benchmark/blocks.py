@@ -22,12 +22,12 @@ from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, m
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, rotate_key, update_node, vote
 from twinledger.consensus import EntryKind
-from twinledger.consortium.changes import ChangeRules
+from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.proposals import find_proposal
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import endorse_admin
 from twinledger.consortium.members import Admin, Member, load_consortium
-from twinledger.consortium.plan import ground_of
-from twinledger.consortium.proposals import find_proposal
-from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.rules import ADMINS_MAX, MEMBERS_MAX
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Block, Execution, Parent

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from tests.integration.single_node import free_address
 from twinledger.client import Identity, Ledger, Operation, connect
 from twinledger.client.operations import propose, replace_node, vote
-from twinledger.consortium.changes import AdmitMember, Change, RemoveMember
 from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance.changes import AdmitMember, Change, RemoveMember
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import NodeEntry, profile_path
 from twinledger.devnet.process import PROGRAM

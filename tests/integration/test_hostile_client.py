@@ -12,7 +12,7 @@ from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.operations import Operation, bring_node, propose, vote
-from twinledger.consortium.changes import RemoveMember
+from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout

@@ -13,7 +13,7 @@ import pytest
 from tests.integration.accounts import Accounts, check_node, load, same_head
 from tests.integration.membership import WITHIN_S, Membership
 from twinledger.client import Ledger, connect
-from twinledger.consortium.changes import ChangeProtocol
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry

@@ -26,8 +26,8 @@ from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
 from twinledger.consensus import NodeId
+from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.operations.nodes import endorse_witness
-from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.catalogue.codes import Code

@@ -9,8 +9,13 @@ from datetime import datetime
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.wire import Value, checked, microseconds, to_message
-from twinledger.consortium.changes import AdmitMember, ChangeProtocol, ChangeRules, RemoveMember
-from twinledger.consortium.changes import Change as ProposedChange
+from twinledger.consortium.governance.changes import (
+    AdmitMember,
+    ChangeProtocol,
+    ChangeRules,
+    RemoveMember,
+)
+from twinledger.consortium.governance.changes import Change as ProposedChange
 from twinledger.ledger import json_form
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section

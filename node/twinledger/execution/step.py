@@ -7,15 +7,15 @@ from dataclasses import replace
 from typing import Final
 
 from twinledger.consensus import BadConfiguration, Configuration
+from twinledger.consortium.configuration import CONFIGURATION_KEY, with_votes
 from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.governed import CONFIGURATION_KEY, with_votes
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, refuse_unknown_protocol
 from twinledger.consortium.members import (
     CONSORTIUM_KEY,
     Consortium,
     consortium_hash,
     load_consortium,
 )
-from twinledger.consortium.protocol import KNOWN_VERSIONS, refuse_unknown_protocol
 from twinledger.consortium.recovery.opening import open_epoch
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge

@@ -27,9 +27,9 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
+from twinledger.consortium.configuration import agreed_nodes
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governed import agreed_nodes
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft

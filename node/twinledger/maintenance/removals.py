@@ -7,10 +7,10 @@ from typing import Final
 
 from twinledger.client import Ledger, NodeStatus, OperatedNode
 from twinledger.consensus import NodeId
-from twinledger.consortium.changes import (
+from twinledger.consortium.governance.changes import (
     RemoveMember,
 )
-from twinledger.consortium.plan import Plan
+from twinledger.consortium.governance.plan import Plan
 from twinledger.ledger.errors import Code, LedgerError
 
 _ANSWER_SECONDS: Final = 10.0

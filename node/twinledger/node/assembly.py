@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from twinledger.consensus import HardState, Index, NodeId, Raft, Settings, SnapshotToInstall
-from twinledger.consortium.governed import load_configuration
+from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.heads import HeadKeeper
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.nodes import Node, witness_name

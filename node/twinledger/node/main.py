@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Collection
 from pathlib import Path
 from typing import Final
 
-from twinledger.consortium.protocol import KNOWN_VERSIONS
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError

@@ -9,8 +9,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
-from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
 from twinledger.execution.results import Execution

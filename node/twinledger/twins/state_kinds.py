@@ -22,10 +22,10 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from twinledger.consortium.convictions import Conviction
+from twinledger.consortium.governance.proposals import Proposal, proposal_count
+from twinledger.consortium.governance.protocol import Protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
-from twinledger.consortium.proposals import Proposal, proposal_count
-from twinledger.consortium.protocol import Protocol
 from twinledger.consortium.recovery.opening import read_recovery
 from twinledger.consortium.storing import decode_endorsement
 from twinledger.ledger import names

@@ -10,7 +10,7 @@ from tests.integration.accounts import WITHIN_S, one_leader
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, vote
-from twinledger.consortium.changes import RemoveMember
+from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.ledger.names import MemberName

@@ -23,8 +23,8 @@ from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.single_node import read_proposals
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
+from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.consortium.operations.nodes import endorse_witness
-from twinledger.consortium.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.errors import Code, LedgerError
 
 Told = tuple[int, str]

@@ -6,7 +6,12 @@ import pytest
 
 from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
 from twinledger.client.operation_json import operation_from_json, operation_to_json
-from twinledger.consortium.changes import AdmitMember, ChangeProtocol, ChangeRules, RemoveMember
+from twinledger.consortium.governance.changes import (
+    AdmitMember,
+    ChangeProtocol,
+    ChangeRules,
+    RemoveMember,
+)
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access_rules import Effect, Permission

@@ -7,10 +7,13 @@ from typing import Any, Self
 
 from tests.unit.execution.chain import START_US, member, node, signer
 from twinledger.consensus import Configuration
-from twinledger.consortium.changes import AdmitMember, Change, RemoveMember
+from twinledger.consortium.configuration import CONFIGURATION_KEY, agreed_nodes, with_votes
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
-from twinledger.consortium.governed import CONFIGURATION_KEY, agreed_nodes, with_votes
+from twinledger.consortium.governance.changes import AdmitMember, Change, RemoveMember
+from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.proposals import Proposal, find_proposal
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import endorse_admin, find_identity
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member, load_consortium
 from twinledger.consortium.operations.governance import Propose, Vote
@@ -22,9 +25,6 @@ from twinledger.consortium.operations.nodes import (
     UpdateNode,
     endorse_witness,
 )
-from twinledger.consortium.plan import ground_of
-from twinledger.consortium.proposals import Proposal, find_proposal
-from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.rules import DEFAULT_RULES, Rules
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import LedgerError

@@ -7,13 +7,13 @@ from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import NodeId
-from twinledger.consortium.changes import ChangeRules
 from twinledger.consortium.convictions import PREFIX, Conviction, convictions
+from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.consortium.governance.plan import Quorums
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.evidence import SubmitEvidence
 from twinledger.consortium.operations.identities import AdmitIdentity
 from twinledger.consortium.operations.nodes import ReplaceNode, UpdateNode
-from twinledger.consortium.plan import Quorums
 from twinledger.consortium.rules import Rules
 from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger.errors import Code

@@ -10,22 +10,22 @@ from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import member, signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import NodeId
-from twinledger.consortium.changes import AdmitMember, ChangeProtocol, ChangeRules
+from twinledger.consortium.configuration import successors
 from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, build_join
-from twinledger.consortium.governed import successors
+from twinledger.consortium.governance.changes import AdmitMember, ChangeProtocol, ChangeRules
+from twinledger.consortium.governance.plan import Quorums, plan
+from twinledger.consortium.governance.proposals import Proposal, Status, proposal_key
+from twinledger.consortium.governance.protocol import (
+    GENESIS_PROTOCOL,
+    load_protocol,
+    refuse_unknown_protocol,
+)
 from twinledger.consortium.identities import IdentityRecord, find_identity, identity_key
 from twinledger.consortium.members import Admin, Member
 from twinledger.consortium.operations.evidence import SubmitEvidence
 from twinledger.consortium.operations.governance import Propose, Vote, Withdraw
 from twinledger.consortium.operations.identities import AdmitIdentity
 from twinledger.consortium.operations.nodes import ReplaceNode
-from twinledger.consortium.plan import Quorums, plan
-from twinledger.consortium.proposals import Proposal, Status, proposal_key
-from twinledger.consortium.protocol import (
-    GENESIS_PROTOCOL,
-    load_protocol,
-    refuse_unknown_protocol,
-)
 from twinledger.consortium.rules import DEFAULT_RULES, Rules
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName, MemberName

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.unit.consortium.governed import DAY_US, World, admit, remove
-from twinledger.consortium.changes import ChangeRules
+from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.consortium.operations.governance import Withdraw
 from twinledger.consortium.rules import Rules
 from twinledger.ledger.errors import LedgerError

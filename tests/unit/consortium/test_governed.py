@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from twinledger.consensus import Configuration, Index, NodeId
 from twinledger.consensus.changes import is_step, leave_joint, next_configuration
-from twinledger.consortium.governed import calls_for, next_step
+from twinledger.consortium.configuration import calls_for, next_step
 
 A, B, C, D, E = map(NodeId, "abcde")
 P = Index(9)

@@ -11,8 +11,8 @@ from tests.unit.execution.chain import START_US, signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consensus.changes import leave_joint
-from twinledger.consortium.changes import AdmitMember
-from twinledger.consortium.governed import agreed_nodes
+from twinledger.consortium.configuration import agreed_nodes
+from twinledger.consortium.governance.changes import AdmitMember
 from twinledger.consortium.nodes import Node, NodeCertificate
 from twinledger.consortium.operations.evidence import SubmitEvidence
 from twinledger.consortium.operations.governance import Propose

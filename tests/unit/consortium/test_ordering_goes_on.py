@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from tests.unit.consortium.governed import World, join_of, remove
 from twinledger.consensus import Configuration, Index, NodeId
 from twinledger.consensus.changes import leave_joint, next_configuration
-from twinledger.consortium.governed import (
+from twinledger.consortium.configuration import (
     agreed_nodes,
     load_configuration,
     next_step,

@@ -10,7 +10,7 @@ from tests.unit.execution.chain import MAKER, Chain, key_proof, member, signer
 from tests.unit.ledger.refusals import refused
 from twinledger.client.operations import rotate_key, update_node
 from twinledger.consensus import NodeId
-from twinledger.consortium.changes import ChangeRules
+from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.consortium.operations.governance import Propose, Vote, Withdraw
 from twinledger.consortium.operations.identities import AdmitIdentity
 from twinledger.consortium.operations.nodes import ReplaceNode, UpdateNode

@@ -37,17 +37,17 @@ from tests.unit.ledger.wire import (
 )
 from twinledger.client.operations import admit_identity, replace_node, rotate_key, update_node
 from twinledger.consensus import Configuration, NodeId
+from twinledger.consortium.configuration import agreed_nodes, load_configuration
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.files.join_file import signed_bytes as join_message
 from twinledger.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
-from twinledger.consortium.governed import agreed_nodes, load_configuration
+from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.proposals import Proposal, Status, count, find_proposal
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import IdentityRecord, endorse_admin, find_identity
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.nodes import endorse_witness
-from twinledger.consortium.plan import ground_of
-from twinledger.consortium.proposals import Proposal, Status, count, find_proposal
-from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.recovery.file import Fork
 from twinledger.consortium.recovery.file import signed_bytes as recovery_message
 from twinledger.consortium.recovery.opening import configuration_of

@@ -48,19 +48,19 @@ from twinledger.client.operations import (
     withdraw,
 )
 from twinledger.consensus import Configuration, NodeId
-from twinledger.consortium.changes import (
+from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
     ChangeRules,
     RemoveMember,
 )
+from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.proposals import count, find_proposal
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.kind import Context
 from twinledger.consortium.own_changes import CHANGES_A_DAY
-from twinledger.consortium.plan import ground_of
-from twinledger.consortium.proposals import count, find_proposal
-from twinledger.consortium.protocol import load_protocol
 from twinledger.consortium.rules import ADMINS_MAX, DEFAULT_RULES
 from twinledger.ledger.catalogue import REJECTIONS
 from twinledger.ledger.errors import Code

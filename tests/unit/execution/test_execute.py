@@ -11,7 +11,7 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import admit, create, delete, increment, relate, set_, update
 from tests.unit.twins.naive import naive_whole_root
 from twinledger.consensus import Configuration, EntryKind, Index
-from twinledger.consortium.governed import CONFIGURATION_KEY, load_configuration
+from twinledger.consortium.configuration import CONFIGURATION_KEY, load_configuration
 from twinledger.consortium.members import (
     CONSORTIUM_KEY,
     Consortium,

@@ -14,8 +14,8 @@ from tests.unit.execution.chain import Chain, Judged, MemoryState, identities, j
 from tests.unit.execution.hostile import Hostile, copied, founded
 from tests.unit.ledger.wire import create
 from twinledger.consensus import EntryKind
+from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.distinct import describe_duplicate
-from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.storing import check_quorum, find_endorsement

@@ -45,12 +45,12 @@ from twinledger.client.operations import (
     vote,
     withdraw,
 )
-from twinledger.consortium.changes import AdmitMember, Change, RemoveMember
+from twinledger.consortium.governance.changes import AdmitMember, Change, RemoveMember
+from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.proposals import count, find_proposal
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.consortium.members import Admin, load_consortium
-from twinledger.consortium.plan import ground_of
-from twinledger.consortium.proposals import count, find_proposal
-from twinledger.consortium.protocol import load_protocol
 from twinledger.execution.checks import check_signers
 from twinledger.execution.transaction import Transaction, parse
 from twinledger.ledger.errors import Code, LedgerError

@@ -39,9 +39,9 @@ from tests.unit.execution.second_implementation import Ledger, configuration_of
 from tests.unit.execution.twin_traffic import LIMITS, TwinTraffic, lower_limits, populated
 from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis, build
+from twinledger.consortium.governance.proposals import count as proposal_count
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.proposals import count as proposal_count
 from twinledger.execution.results import Execution
 from twinledger.execution.step import genesis_block
 from twinledger.ledger.block import BlockBody, encode_body

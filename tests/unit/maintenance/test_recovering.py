@@ -13,8 +13,8 @@ from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_install import installed
 from tests.unit.storage.test_start import change_entry
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId, Verdict
+from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.files.join_file import JoinFile, build_join
-from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.nodes import NodeCertificate
 from twinledger.consortium.recovery.file import RecoveryFile, draft

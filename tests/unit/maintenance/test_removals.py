@@ -9,9 +9,9 @@ from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from tests.unit.ledger.refusals import refused
 from twinledger.client import Identity
-from twinledger.consortium.changes import RemoveMember
-from twinledger.consortium.plan import plan
-from twinledger.consortium.protocol import GENESIS_PROTOCOL
+from twinledger.consortium.governance.changes import RemoveMember
+from twinledger.consortium.governance.plan import plan
+from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.maintenance import removals

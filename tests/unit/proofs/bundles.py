@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.unit.proofs.cases import cases, recovered_world, world
 from twinledger.consensus import Configuration
-from twinledger.consortium.governed import CONFIGURATION_KEY
+from twinledger.consortium.configuration import CONFIGURATION_KEY
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.opening import configuration_of

@@ -10,9 +10,9 @@ from tests.unit.execution.chain import START_US, Chain, MemoryState, member, nod
 from tests.unit.ledger.trees import MemoryHistory
 from twinledger.client.operations import submit_evidence
 from twinledger.consensus import EntryKind
+from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governed import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Consortium, Member, consortium_hash
 from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft
 from twinledger.consortium.recovery.opening import configuration_of

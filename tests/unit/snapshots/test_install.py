@@ -12,10 +12,10 @@ from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.client import operations as op
 from twinledger.client.operations import propose
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
-from twinledger.consortium.changes import ChangeRules
+from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
-from twinledger.consortium.plan import ground_of
-from twinledger.consortium.protocol import load_protocol
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader

@@ -23,7 +23,7 @@ from twinledger.client import Ledger, TransactionReceipt
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
-from twinledger.consortium.changes import (
+from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,

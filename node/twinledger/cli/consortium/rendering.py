@@ -10,12 +10,12 @@ from twinledger.cli.shell.output import print_fields, print_table, time_text
 from twinledger.client import TransactionReceipt
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
-from twinledger.consortium.changes import AdmitMember, Change, ChangeProtocol
 from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance.changes import AdmitMember, Change, ChangeProtocol
+from twinledger.consortium.governance.plan import Plan, Quorums, change_value
+from twinledger.consortium.governance.proposals import Proposal, Status
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import Consortium
-from twinledger.consortium.plan import Plan, Quorums, change_value
-from twinledger.consortium.proposals import Proposal, Status
-from twinledger.consortium.protocol import KNOWN_VERSIONS
 from twinledger.consortium.rules import default_quorum
 
 _SAID: Final = {

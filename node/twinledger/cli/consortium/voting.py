@@ -21,9 +21,9 @@ from twinledger.cli.shell.rendering import receipt_json
 from twinledger.client import Ledger, Operation, TransactionReceipt, operations
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
-from twinledger.consortium.changes import RemoveMember
-from twinledger.consortium.plan import ground_of
-from twinledger.consortium.proposals import Proposal
+from twinledger.consortium.governance.changes import RemoveMember
+from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.proposals import Proposal
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.joining import read_join_file
 from twinledger.maintenance.removals import answering_nodes, check_removal

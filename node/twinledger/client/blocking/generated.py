@@ -30,8 +30,8 @@ from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Direction, Twins
 from twinledger.client.wire import Value
+from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.heads.endorsement import KeyEndorsement

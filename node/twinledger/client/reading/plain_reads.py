@@ -16,8 +16,8 @@ from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState, identity_from_message
 from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
+from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.proposals import Proposal
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2

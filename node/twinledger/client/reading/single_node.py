@@ -10,7 +10,7 @@ from twinledger.client.connection.nodes import Node
 from twinledger.client.records.chain import Block, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
-from twinledger.consortium.proposals import Proposal
+from twinledger.consortium.governance.proposals import Proposal
 from twinledger.ledger import names
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, operator_service_pb2
 

@@ -36,9 +36,14 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.consortium import identities, members
+from twinledger.consortium.governance.proposals import (
+    COUNT_KEY,
+    Proposal,
+    proposal_count,
+    proposal_key,
+)
+from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY, Protocol
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.proposals import COUNT_KEY, Proposal, proposal_count, proposal_key
-from twinledger.consortium.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY, Protocol
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError

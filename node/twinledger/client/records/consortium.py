@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass, field
 
-from twinledger.consortium.changes import Change
+from twinledger.consortium.governance.changes import Change
+from twinledger.consortium.governance.plan import Plan, plan
+from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
-from twinledger.consortium.plan import Plan, plan
-from twinledger.consortium.protocol import GENESIS_PROTOCOL, Protocol
 from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger import names
 from twinledger.ledger.roles import Role

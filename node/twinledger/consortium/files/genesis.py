@@ -13,12 +13,12 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
+from twinledger.consortium.configuration import CONFIGURATION_KEY, configuration_leaf
 from twinledger.consortium.distinct import describe_duplicate, doubled
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.files.member_json import member_content, read_member
 from twinledger.consortium.files.signed_file import SignatureLine, SignedFile
 from twinledger.consortium.files.strict_json import StrictJson
-from twinledger.consortium.governed import CONFIGURATION_KEY, configuration_leaf
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member
 from twinledger.consortium.nodes import Node

@@ -12,14 +12,23 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Any, Final
 
-from twinledger.consortium.changes import (
+from twinledger.consortium.configuration import check_settled, leave
+from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
     ChangeRules,
     RemoveMember,
 )
-from twinledger.consortium.governed import check_settled, leave
+from twinledger.consortium.governance.plan import Plan, ground_of, percent_of, plan
+from twinledger.consortium.governance.proposals import (
+    Proposal,
+    Status,
+    count,
+    find_proposal,
+    store_proposal,
+)
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY, load_protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.operations.kind import (
@@ -29,9 +38,6 @@ from twinledger.consortium.operations.kind import (
     read_join_file,
 )
 from twinledger.consortium.own_changes import count_own_change
-from twinledger.consortium.plan import Plan, ground_of, percent_of, plan
-from twinledger.consortium.proposals import Proposal, Status, count, find_proposal, store_proposal
-from twinledger.consortium.protocol import PROTOCOL_KEY, load_protocol
 from twinledger.consortium.rules import passes
 from twinledger.consortium.storing import bury_member, check_new_member, store
 from twinledger.ledger import names

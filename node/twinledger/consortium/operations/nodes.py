@@ -7,8 +7,8 @@ from hashlib import sha256
 from typing import Final
 
 from twinledger.consensus import NodeId
+from twinledger.consortium.configuration import leave
 from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governed import leave
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import CERTIFICATES_MAX, Node, NodeCertificate, witness_name
 from twinledger.consortium.operations.kind import (

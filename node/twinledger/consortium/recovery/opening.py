@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from twinledger.consensus import BadConfiguration, Configuration, Index, recovery_configuration
-from twinledger.consortium.governed import CONFIGURATION_KEY, load_configuration
+from twinledger.consortium.configuration import CONFIGURATION_KEY, load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import judge

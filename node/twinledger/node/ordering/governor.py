@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.consensus import Configuration, ConsensusError, Index, NodeId, Verdict
-from twinledger.consortium.governed import (
+from twinledger.consortium.configuration import (
     Step,
     agreed_nodes,
     calls_for,

@@ -5,6 +5,8 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import ClassVar
 
+from twinledger.consortium.governance.proposals import count, proposal_key
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY
 from twinledger.consortium.identities import (
     IdentityRecord,
     find_identity,
@@ -12,8 +14,6 @@ from twinledger.consortium.identities import (
     identity_key,
 )
 from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
-from twinledger.consortium.proposals import count, proposal_key
-from twinledger.consortium.protocol import PROTOCOL_KEY
 from twinledger.ledger.names import IdentityName
 from twinledger.node.calls.methods import (
     FIELDS,

@@ -7,7 +7,7 @@ from importlib.metadata import version
 from typing import ClassVar, Final
 
 from twinledger.consensus import NodeId, Role
-from twinledger.consortium.governed import agreed_nodes
+from twinledger.consortium.configuration import agreed_nodes
 from twinledger.consortium.members import load_consortium
 from twinledger.node.calls.methods import FIELDS, Audience, rpc
 from twinledger.node.certifying import warnings as heads_warnings

@@ -12,7 +12,7 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from typing import Final
 
-from twinledger.consortium.governed import load_configuration
+from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.limits import RANGES

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final, TypeVar
 
-from twinledger.consortium.governed import load_configuration
+from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY, consortium_hash
 from twinledger.execution.overlay import Overlay
 from twinledger.ledger import domains

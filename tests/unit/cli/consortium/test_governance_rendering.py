@@ -12,10 +12,15 @@ from twinledger.cli.consortium.rendering import (
     replacement_warnings,
 )
 from twinledger.consensus import NodeId
-from twinledger.consortium.changes import Change, ChangeProtocol, ChangeRules, RemoveMember
-from twinledger.consortium.plan import plan
-from twinledger.consortium.proposals import Proposal, Status
-from twinledger.consortium.protocol import GENESIS_PROTOCOL
+from twinledger.consortium.governance.changes import (
+    Change,
+    ChangeProtocol,
+    ChangeRules,
+    RemoveMember,
+)
+from twinledger.consortium.governance.plan import plan
+from twinledger.consortium.governance.proposals import Proposal, Status
+from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.names import IdentityName, MemberName
 
 GROUND, MOVED = b"g" * 32, b"m" * 32

@@ -4,8 +4,8 @@ import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode, Refusal
-from twinledger.consortium.changes import RemoveMember
-from twinledger.consortium.proposals import Proposal
+from twinledger.consortium.governance.changes import RemoveMember
+from twinledger.consortium.governance.proposals import Proposal
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.v1.consortium_service_pb2 import ProposalRecord
 

@@ -19,13 +19,13 @@ from tests.unit.consortium.recovery.drafting import (
 from tests.unit.execution.chain import signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Index, NodeId
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governed import (
+from twinledger.consortium.configuration import (
     CONFIGURATION_KEY,
     agreed_nodes,
     load_configuration,
     next_step,
 )
+from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Admin
 from twinledger.consortium.operations.identities import RotateKey
 from twinledger.consortium.operations.nodes import BringNode, ReplaceNode

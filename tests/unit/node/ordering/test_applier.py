@@ -11,7 +11,7 @@ from tests.unit.execution.chain import replace_effect
 from tests.unit.node.callbacks import ignore
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, Index, Term, make_entry
-from twinledger.consortium.protocol import KNOWN_VERSIONS
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.execution.results import Parent
 from twinledger.execution.step import limits_of
 from twinledger.ledger.block import encode_body

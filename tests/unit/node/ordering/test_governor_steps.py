@@ -6,7 +6,7 @@ from typing import Any
 
 from tests.unit.consortium.governed import World, remove
 from twinledger.consensus import Configuration, NodeId
-from twinledger.consortium.governed import load_configuration
+from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.node.ordering.governor import PATIENCE, PATIENCE_WITH_LEADER, Governor, Judge
 

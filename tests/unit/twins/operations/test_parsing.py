@@ -31,7 +31,7 @@ from twinledger.client.operations import (
     vote,
     withdraw,
 )
-from twinledger.consortium.changes import AdmitMember, ChangeRules, RemoveMember
+from twinledger.consortium.governance.changes import AdmitMember, ChangeRules, RemoveMember
 from twinledger.consortium.operations.identities import AdmitIdentity, RevokeIdentity
 from twinledger.ledger.errors import Code
 from twinledger.ledger.keys import SigningKey

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.consortium.changes import ChangeProtocol
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.state import StateView, split_leaf

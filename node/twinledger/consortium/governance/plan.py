@@ -11,17 +11,17 @@ from dataclasses import asdict, dataclass, replace
 
 from twinledger.consensus import NodeId
 from twinledger.consensus.quorum import majority
-from twinledger.consortium.changes import (
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
     ChangeRules,
     RemoveMember,
 )
-from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance.protocol import Protocol
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
-from twinledger.consortium.protocol import Protocol
 from twinledger.consortium.rules import (
     MEMBERS_MAX,
     RULE_RANGES,

@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from twinledger.consortium.changes import (
+from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
     ChangeRules,
     RemoveMember,
 )
-from twinledger.consortium.plan import change_value, plan_hash
+from twinledger.consortium.governance.plan import change_value, plan_hash
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
