@@ -1,4 +1,4 @@
-"""A consortium in memory whose members propose and vote; what fails leaves no trace."""
+"""A consortium in memory whose members propose and vote. A failed operation changes nothing."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
@@ -107,9 +107,9 @@ class World:
         return ground_of(self.consortium, load_protocol(self))
 
     def proposal(self, number: int) -> Proposal:
-        found = find_proposal(self, number)
-        assert found is not None
-        return found
+        proposal = find_proposal(self, number)
+        assert proposal is not None
+        return proposal
 
     def act(self, identity: str, operation: Any) -> Event:
         """The operation in a block of its own, by an identity: member/admin unless told whole.

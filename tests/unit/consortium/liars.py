@@ -38,6 +38,6 @@ def evidence_against(
         Claim(key.public_key, SignedHead(head, cosign(key, name, head, NOW_S)))
         for key, head in zip(signers, heads, strict=True)
     ]
-    found = find_evidence(TWO, signers[1].public_key, *signed)
-    assert found is not None, "the two heads are consistent"
-    return found
+    evidence = find_evidence(TWO, signers[1].public_key, *signed)
+    assert evidence is not None, "the two heads are consistent"
+    return evidence

@@ -1,4 +1,4 @@
-"""A witness key that is convicted of signing two histories is one no more; its member stays."""
+"""A key that is convicted of signing two histories is no longer a witness; its member stays."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Whoever knows a member's admins of any time is led to those who endorse its keys later.
+"""From a member's admins of any time, endorsements lead to those who endorse its later keys.
 
 So a head can be certified although the member changed all its keys before anybody could certify it.
 """

@@ -237,7 +237,7 @@ json_values = st.recursive(
     lambda inner: st.lists(inner, max_size=2) | st.dictionaries(st.text(max_size=3), inner),
     max_leaves=4,
 )
-places = st.sampled_from(
+positions = st.sampled_from(
     [(key,) for key in GOOD]
     + [
         ("members", 0),
@@ -252,12 +252,12 @@ places = st.sampled_from(
 )
 
 
-@given(places, json_values)
+@given(positions, json_values)
 def test_a_hostile_value_at_any_place_never_raises_anything_else(
-    place: tuple[str | int, ...], value: Any
+    position: tuple[str | int, ...], value: Any
 ):
     try:
-        Genesis.parse(at(*place, value=value))
+        Genesis.parse(at(*position, value=value))
     except LedgerError as error:
         assert error.code in {Code.GENESIS_INVALID, Code.GENESIS_DOUBLED}  # noqa: PT017 - some values are good ones
 

@@ -1,4 +1,4 @@
-"""Who signed a genesis file: everybody, each once, and these very bytes."""
+"""The signatures of a genesis file: of every member, each once, over exactly these bytes."""
 
 import pytest
 
@@ -94,12 +94,12 @@ def test_a_file_grows_by_join_files_until_somebody_signs():
     raw = begin_draft("n", 5, Limits(max_operations=7), Rules(remove_member_percent=66))
     for name, port in (("utility", 7000), ("maker", 7100)):
         raw = add_member(raw, join(name, port))
-    found = Genesis.parse(raw)
-    assert found.members == two_members().members
-    assert (found.name, found.time_us, found.limits.max_operations) == ("n", 5, 7)
-    assert found.consortium.rules.remove_member_percent == 66
+    genesis = Genesis.parse(raw)
+    assert genesis.members == two_members().members
+    assert (genesis.name, genesis.time_us, genesis.limits.max_operations) == ("n", 5, 7)
+    assert genesis.consortium.rules.remove_member_percent == 66
     with refused(Code.GENESIS_SEALED, "utility/admin"):
-        add_member(found.signed_by(UTILITY).raw, join("third", 7200))
+        add_member(genesis.signed_by(UTILITY).raw, join("third", 7200))
 
 
 def test_a_draft_takes_nobody_twice_and_no_bad_name():

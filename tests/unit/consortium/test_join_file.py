@@ -36,9 +36,9 @@ def test_every_key_of_it_signs_the_body_in_its_own_domain():
 
 
 @given(st.integers(0, len(RAW) - 1), st.integers(1, 255))
-def test_one_altered_byte_is_refused(place: int, change: int):
+def test_one_altered_byte_is_refused(offset: int, change: int):
     altered = bytearray(RAW)
-    altered[place] ^= change
+    altered[offset] ^= change
     with refused(Code.JOIN_INVALID):
         JoinFile.parse(bytes(altered))
 

@@ -52,7 +52,7 @@ def test_nodes_that_leave_stand_in_the_leaf_only_while_there_are_some():
     leaf: Any = decode(leaving.encode())
     assert leaf["leaving"] == {"gone-1": {"member": "gone", "node": node.value()}}
     assert Consortium.decode(leaving.encode()) == leaving
-    assert [found.node_id for _, found in leaving.peers] == ["maker-1", "utility-1", "gone-1"]
+    assert [peer.node_id for _, peer in leaving.peers] == ["maker-1", "utility-1", "gone-1"]
 
 
 def test_a_member_is_found_by_its_name():

@@ -1,4 +1,4 @@
-"""One member alone neither keeps the others from removing it nor from changing what is theirs."""
+"""A single member can block neither its own removal nor the other members' changes."""
 
 from contextlib import suppress
 from typing import Any

@@ -39,26 +39,26 @@ def bundles() -> dict[str, Any]:
 
 def recovery() -> dict[str, Any]:
     """The recovery file of the bundles that lead through one, and what comes of it."""
-    found = recovered_world()
+    ledger = recovered_world()
     (file,) = [
         each.recovery
-        for each in Bundle.decode(found.builder().bundle(found.builder().head_claim())).changes
+        for each in Bundle.decode(ledger.builder().bundle(ledger.builder().head_claim())).changes
         if isinstance(each, RecoveryProof)
     ]
     read = RecoveryFile.parse(file)
     height = read.fork.height
-    before = decode(found.states[height][CONFIGURATION_KEY])
+    before = decode(ledger.states[height][CONFIGURATION_KEY])
     assert isinstance(before, bytes)
     target = configuration_of(Configuration.decode(before), read)
     return {
         "file": base64.b64encode(file).decode(),
         "id": read.id.hex(),
-        "consortium_before": found.states[height][CONSORTIUM_KEY].hex(),
-        "consortium_after": found.states[height + 1][CONSORTIUM_KEY].hex(),
+        "consortium_before": ledger.states[height][CONSORTIUM_KEY].hex(),
+        "consortium_after": ledger.states[height + 1][CONSORTIUM_KEY].hex(),
         "configuration_before": before.hex(),
         "entry_payload": target.encode().hex(),
         "state_key": "recovery/0000000001",
-        "header": found.blocks[height + 1].header_bytes.hex(),
+        "header": ledger.blocks[height + 1].header_bytes.hex(),
     }
 
 

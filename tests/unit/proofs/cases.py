@@ -1,4 +1,4 @@
-"""One bundle of every kind, under four changes of the witnesses, anchored both ways."""
+"""One bundle of every kind, after four changes of the witnesses, with both kinds of anchor."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -52,31 +52,31 @@ def world() -> World:
 
     At 11 its member has another one.
     """
-    found = until_the_second_change()
-    chain = found
+    ledger = until_the_second_change()
+    chain = ledger
     chain.append(chain.sign(update("tank-1", set_("level", 5.0))))
     chain.append()
     chain.append(chain.sign(create("pump-8", set_("flow", 1.0))))
     chain.disqualify("regulator", "regulator-1")
     chain.replace_voter("regulator", "regulator-2")
     chain.append()
-    return found
+    return ledger
 
 
 @cache
 def recovered_world() -> World:
     """Heights up to 6 as there, then: 7 opens epoch 1, 8 changes witnesses, 9 updates."""
-    found = until_the_second_change()
-    found.recover()
-    found.replace_voter("utility", "utility-2")
-    found.append(found.sign(update("tank-1", set_("level", 7.0))))
-    return found
+    ledger = until_the_second_change()
+    ledger.recover()
+    ledger.replace_voter("utility", "utility-2")
+    ledger.append(ledger.sign(update("tank-1", set_("level", 7.0))))
+    return ledger
 
 
 def until_the_second_change() -> World:
     """Heights 0 to 6."""
-    found = World()
-    chain = found
+    ledger = World()
+    chain = ledger
     chain.append(
         chain.sign(
             create("tank-1", set_("level", 3.5)),
@@ -93,18 +93,18 @@ def until_the_second_change() -> World:
     )
     chain.append(chain.sign(update("pump-7", increment("motor/starts", 1))))
     chain.replace_voter("plant", "plant-2", lost=True)
-    return found
+    return ledger
 
 
-def transaction_id(found: World, height: int, index: int = 0) -> bytes:
-    return parse(found.blocks[height].transactions[index], found.genesis.limits).id
+def transaction_id(ledger: World, height: int, index: int = 0) -> bytes:
+    return parse(ledger.blocks[height].transactions[index], ledger.genesis.limits).id
 
 
 @cache
 def cases() -> tuple[Case, ...]:
     """Every kind from genesis and from a head that a verifier trusted after the first change."""
-    found = world()
-    builder = found.builder()
+    ledger = world()
+    builder = ledger.builder()
     claims: dict[str, Claim] = {
         "head": builder.head_claim(),
         "twin": builder.twin_claim(PUMP),
@@ -117,8 +117,8 @@ def cases() -> tuple[Case, ...]:
         "history": history_claim(builder, PUMP),
         "old history": history_claim(builder, TANK, 4),
         "silence": builder.silence_claim(PUMP, 5, 9),
-        "transaction": transaction_claim(builder, transaction_id(found, 1)),
-        "refused transaction": transaction_claim(builder, transaction_id(found, 4, 1)),
+        "transaction": transaction_claim(builder, transaction_id(ledger, 1)),
+        "refused transaction": transaction_claim(builder, transaction_id(ledger, 4, 1)),
         "block": block_claim(builder, 1),
         "empty block": block_claim(builder, 8),
         "state": state_claim(builder, [b"consortium", b"protocol", b"twin/tank-1"]),
@@ -130,8 +130,8 @@ def cases() -> tuple[Case, ...]:
         "transactions of a block": block_transactions_claim(builder, 1, [0, 1], everything),
         "transactions, none": block_transactions_claim(builder, 7, [], everything),
     }
-    several = found.builder(endorsed=False)
-    raw, chain_id = several.bundle(claims["head"]), found.genesis.chain_id
+    several = ledger.builder(endorsed=False)
+    raw, chain_id = several.bundle(claims["head"]), ledger.genesis.chain_id
     return (
         *_before_recovery(claims, builder),
         Case("head through several changes", raw, chain_id, None, None),
@@ -141,15 +141,15 @@ def cases() -> tuple[Case, ...]:
 
 def _after_recovery() -> Iterator[Case]:
     """From genesis, from a head of the epoch before, and from one of the epoch that goes on."""
-    found = recovered_world()
-    builder, chain_id = found.builder(), found.genesis.chain_id
+    ledger = recovered_world()
+    builder, chain_id = ledger.builder(), ledger.genesis.chain_id
     claims: dict[str, Claim] = {
         "head": builder.head_claim(),
         "twin": builder.twin_claim(TANK),
-        "old transaction": transaction_claim(builder, transaction_id(found, 1)),
+        "old transaction": transaction_claim(builder, transaction_id(ledger, 1)),
     }
     for size in (0, 4, 8):
-        old = found.builder(size or None)
+        old = ledger.builder(size or None)
         head = old.bundle(old.head_claim()) if size else None
         trusted = verify(head, chain_id).trusted if head else None
         where = f"head {size}" if size else "genesis"
@@ -160,10 +160,10 @@ def _after_recovery() -> Iterator[Case]:
 
 
 def _before_recovery(claims: dict[str, Claim], builder: Builder) -> Iterator[Case]:
-    found = world()
-    old = found.builder(4)
+    ledger = world()
+    old = ledger.builder(4)
     head = old.bundle(old.head_claim())
-    first = verify(head, found.genesis.chain_id)
+    first = verify(head, ledger.genesis.chain_id)
     return (
         Case(
             f"{name} {where}",
@@ -174,7 +174,7 @@ def _before_recovery(claims: dict[str, Claim], builder: Builder) -> Iterator[Cas
         )
         for name, claim in claims.items()
         for where, size, chain_id, trusted in (
-            ("from genesis", 0, found.genesis.chain_id, None),
+            ("from genesis", 0, ledger.genesis.chain_id, None),
             ("from a head", 4, None, first.trusted),
         )
     )

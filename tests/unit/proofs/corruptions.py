@@ -15,8 +15,8 @@ from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.heads.note import SignedNote
 from twinledger.proofs.bundle import FIRST_LINE
 
-WAYS = {"path", "consistency", "transaction_path", "receipt_path"}
-Place = tuple[Any, Any]
+PATH_FIELDS = {"path", "consistency", "transaction_path", "receipt_path"}
+Slot = tuple[Any, Any]
 
 
 def taken(raw: bytes) -> Any:
@@ -27,21 +27,21 @@ def written(content: Any) -> bytes:
     return FIRST_LINE + encode(content)
 
 
-def places(content: Any, name: Any = None) -> Iterator[tuple[Any, Any, Any]]:
+def slots(content: Any, name: Any = None) -> Iterator[tuple[Any, Any, Any]]:
     """Every (container, key, name of the field) below a value."""
     items = content.items() if isinstance(content, dict) else enumerate(content)
     for key, value in list(items):
         field = key if isinstance(content, dict) else name
         yield content, key, field
         if isinstance(value, (dict, list)):
-            yield from places(value, field)
+            yield from slots(value, field)
 
 
 def pick(
     content: Any, chance: random.Random, wanted: Callable[[Any, str], bool]
 ) -> tuple[Any, Any] | None:
-    found = [(box, key) for box, key, name in places(content) if wanted(box[key], name)]
-    return chance.choice(found) if found else None
+    candidates = [(box, key) for box, key, name in slots(content) if wanted(box[key], name)]
+    return chance.choice(candidates) if candidates else None
 
 
 def flip(raw: bytes, chance: random.Random) -> bytes:
@@ -70,10 +70,10 @@ def file_truncated_or_continued(case: Case, chance: random.Random) -> bytes | No
 
 def nodes_swapped(case: Case, chance: random.Random) -> bytes | None:
     content = taken(case.raw)
-    place = pick(content, chance, lambda v, n: n in WAYS | {"proof"} and len(v) >= 68)
-    if place is None:
+    slot = pick(content, chance, lambda v, n: n in PATH_FIELDS | {"proof"} and len(v) >= 68)
+    if slot is None:
         return None
-    box, key = place
+    box, key = slot
     raw = box[key]
     start = len(raw) % 32
     one, other = chance.sample(range(start, len(raw), 32), 2)
@@ -86,10 +86,10 @@ def nodes_swapped(case: Case, chance: random.Random) -> bytes | None:
 
 def path_shortened_or_extended(case: Case, chance: random.Random) -> bytes | None:
     content = taken(case.raw)
-    place = pick(content, chance, lambda v, n: n in WAYS | {"proof"} and len(v) >= 36)
-    if place is None:
+    slot = pick(content, chance, lambda v, n: n in PATH_FIELDS | {"proof"} and len(v) >= 36)
+    if slot is None:
         return None
-    box, key = place
+    box, key = slot
     raw, at = box[key], chance.randrange(0, len(box[key]) + 1, 32)
     if chance.random() < 0.5:
         box[key] = raw[:at] + raw[at + 32 :] if chance.random() < 0.9 else b""
@@ -98,8 +98,8 @@ def path_shortened_or_extended(case: Case, chance: random.Random) -> bytes | Non
     return written(content)
 
 
-def certificates(content: Any) -> list[Place]:
-    return [(box, key) for box, key, name in places(content) if name == "certificate"]
+def certificates(content: Any) -> list[Slot]:
+    return [(box, key) for box, key, name in slots(content) if name == "certificate"]
 
 
 def rewritten_note(raw: bytes, change: Callable[[list[list[Any]]], None]) -> bytes:
@@ -118,14 +118,14 @@ def signature_moved(case: Case, chance: random.Random) -> bytes | None:
 
     def change(lines: list[list[Any]]) -> None:
         one, other = chance.sample(range(len(lines)), 2)
-        way = chance.randrange(5 if others else 4)
-        if way == 0:
+        variant = chance.randrange(5 if others else 4)
+        if variant == 0:
             lines[one][1], lines[other][1] = lines[other][1], lines[one][1]
-        elif way == 1:
+        elif variant == 1:
             lines.insert(one, list(lines[one]))
-        elif way == 2:
+        elif variant == 2:
             lines[one], lines[other] = lines[other], lines[one]
-        elif way == 3:
+        elif variant == 3:
             made = lines[one][1]
             lines[one][1] = made[:4] + chance.randbytes(8) + made[12:]
         else:
@@ -150,10 +150,10 @@ def quorum_lowered(case: Case, chance: random.Random) -> bytes | None:
     box[key] = rewritten_note(box[key], change)
     if chance.random() < 0.5:
         if changes := [each for each in content["changes"] if "consortium" in each]:
-            shown = chance.choice(changes)
-            record = decode(shown["consortium"])
+            chosen = chance.choice(changes)
+            record = decode(chosen["consortium"])
             record["rules"]["certificate_quorum"] = 1  # type: ignore[index,call-overload]
-            shown["consortium"] = encode(record)
+            chosen["consortium"] = encode(record)
         if "genesis" in content["anchor"]:
             body = content["anchor"]["genesis"]
             lowered = body.replace(b'"certificate_quorum": 0', b'"certificate_quorum": 1')
@@ -167,10 +167,10 @@ _OTHER: list[Any] = []
 def other_chain() -> Any:
     """The same kinds of bundles of another chain, by members with the same names and keys."""
     if not _OTHER:
-        found = World("another four")
+        ledger = World("another four")
         for _ in range(len(world().blocks) - 1):
-            found.append()
-        _OTHER.append(taken(found.builder().bundle(found.builder().head_claim())))
+            ledger.append()
+        _OTHER.append(taken(ledger.builder().bundle(ledger.builder().head_claim())))
     return _OTHER[0]
 
 
@@ -191,9 +191,9 @@ def of_another_chain(case: Case, chance: random.Random) -> bytes | None:
 def value_changed(case: Case, chance: random.Random) -> bytes | None:
     """A field of its own: a flipped bit or another number, the file well-formed again."""
     content = taken(case.raw)
-    place = pick(content, chance, lambda v, n: type(v) in (bytes, int, str, Timestamp))
-    assert place is not None
-    box, key = place
+    slot = pick(content, chance, lambda v, n: type(v) in (bytes, int, str, Timestamp))
+    assert slot is not None
+    box, key = slot
     value = box[key]
     if isinstance(value, bytes):
         box[key] = flip(value, chance) if value else chance.randbytes(chance.randrange(1, 65))
@@ -210,17 +210,17 @@ def value_changed(case: Case, chance: random.Random) -> bytes | None:
 def list_changed(case: Case, chance: random.Random) -> bytes | None:
     """An item dropped, doubled or moved."""
     content = taken(case.raw)
-    place = pick(content, chance, lambda v, n: isinstance(v, list) and len(v) > 0)
-    if place is None:
+    slot = pick(content, chance, lambda v, n: isinstance(v, list) and len(v) > 0)
+    if slot is None:
         return None
-    box, key = place
+    box, key = slot
     items = box[key]
-    at, way = chance.randrange(len(items)), chance.randrange(3)
-    if way == 0:
+    at, variant = chance.randrange(len(items)), chance.randrange(3)
+    if variant == 0:
         if key == "transactions":  # a body that is missing counts as pruned, by design
             return None
         del items[at]
-    elif way == 1:
+    elif variant == 1:
         items.insert(chance.randrange(len(items) + 1), deepcopy(items[at]))
     else:
         items.insert(chance.randrange(len(items)), items.pop(at))
@@ -269,12 +269,12 @@ def spliced(case: Case, chance: random.Random) -> bytes | None:
 def form_changed(case: Case, chance: random.Random) -> bytes | None:
     """Fields missing, surplus, or of another kind."""
     content = taken(case.raw)
-    found = list(places(content))
-    box, key, _ = chance.choice(found)
-    way = chance.randrange(3)
-    if way == 0 and isinstance(box, dict):
+    candidates = list(slots(content))
+    box, key, _ = chance.choice(candidates)
+    variant = chance.randrange(3)
+    if variant == 0 and isinstance(box, dict):
         del box[key]
-    elif way == 1 and isinstance(box, dict):
+    elif variant == 1 and isinstance(box, dict):
         box["surplus"] = chance.choice([None, 1, b"", "x", [], {}])
     else:
         other: Any = chance.choice([None, True, 1, 1.5, b"", "", [], {}, Timestamp(1), [[[]]]])

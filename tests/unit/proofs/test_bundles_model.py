@@ -1,4 +1,4 @@
-"""Whole bundles against the plainest model there is: lists of what was done to each twin."""
+"""Whole bundles against the simplest possible model: lists of the updates of each twin."""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -88,10 +88,10 @@ def test_what_verifies_is_what_was_done(script: list[Step], data: st.DataObject)
 def proven(world: World, claim: Claim) -> dict[str, Any]:
     """What a claim tells in a bundle, which must be what it tells under a head that is known."""
     builder, chain_id = world.builder(), world.genesis.chain_id
-    told = verify(builder.bundle(claim), chain_id).claim
+    checked = verify(builder.bundle(claim), chain_id).claim
     known = follow(builder.bundle(builder.head_claim()), chain_id, None)
-    assert check_bare_claim(encode_claim(claim), known) == (claim, told)
-    return told.facts
+    assert check_bare_claim(encode_claim(claim), known) == (claim, checked)
+    return checked.facts
 
 
 @settings(max_examples=30, deadline=None)
@@ -100,12 +100,12 @@ def test_what_a_client_reads_is_what_was_done(script: list[Step], data: st.DataO
     world, model = played(script)
     builder, height = world.builder(), data.draw(st.integers(0, world.size - 1))
     asked = data.draw(st.sets(st.sampled_from(TWINS)))
-    shown = proven(world, parts_claim(builder, dict.fromkeys(asked, KEYS), height))["twins"]
+    facts = proven(world, parts_claim(builder, dict.fromkeys(asked, KEYS), height))["twins"]
     there = {twin: done for twin in sorted(asked) if (done := model.upto(twin, height))}
-    assert [(each["id"], each["version"]) for each in shown] == [
+    assert [(each["id"], each["version"]) for each in facts] == [
         (twin, len(done)) for twin, done in there.items()
     ]
-    assert [[leaf["value"] for leaf in each["properties"]] for each in shown] == [
+    assert [[leaf["value"] for leaf in each["properties"]] for each in facts] == [
         [float(done[-1][1])] for done in there.values()
     ]
     keys = [f"twin/{twin}".encode() for twin in TWINS]
@@ -133,9 +133,9 @@ def test_updates_are_those_that_were_done_and_may_be_shown(
 
     heights = [height for height, _ in model.updates.get(twin, [])][after : after + limit]
     claim = updates_claim(builder, twin, after, limit, readable)
-    told = proven(world, claim)["transactions"]
-    assert [each["height"] for each in told] == [h for h in heights if h not in hidden]
+    outcomes = proven(world, claim)["transactions"]
+    assert [each["height"] for each in outcomes] == [h for h in heights if h not in hidden]
     assert len(claim.blocks) == max(1, len(heights))
     at, every = data.draw(st.integers(0, world.size - 1)), {h for h, _ in model.every()}
-    told = proven(world, block_transactions_claim(builder, at, [0, 1, 2], readable))
-    assert [each["height"] for each in told["transactions"]] == [at] * (at in every - hidden)
+    outcomes = proven(world, block_transactions_claim(builder, at, [0, 1, 2], readable))
+    assert [each["height"] for each in outcomes["transactions"]] == [at] * (at in every - hidden)

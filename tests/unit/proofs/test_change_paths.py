@@ -1,4 +1,4 @@
-"""Proofs lead through few changes of the witnesses, whatever a member does, and through enough."""
+"""Proofs include enough changes of the witnesses, but only few, whatever a member does."""
 
 from dataclasses import dataclass, field, replace
 
@@ -73,7 +73,7 @@ def hostile_quorum(count: int) -> World:
     return world
 
 
-def long_way(count: int) -> World:
+def many_changes(count: int) -> World:
     """The same, but no endorsement leads from one key to the next: every change must be shown."""
     world = hostile_quorum(count)
     world.endorsements.clear()
@@ -81,7 +81,7 @@ def long_way(count: int) -> World:
 
 
 def test_where_nothing_leads_to_the_keys_that_signed_every_change_is_shown():
-    world = long_way(12)
+    world = many_changes(12)
     raw = proof(world)
     assert len(changes(raw)) == 12
     check(world, raw)
@@ -184,16 +184,16 @@ def test_one_certificate_without_that_key_is_enough_to_leave_out_all_before():
 @pytest.mark.parametrize("number", range(5))
 def test_a_change_that_too_few_known_witnesses_signed_is_refused(number: int):
     """One change less, and all hashes right: only the signatures do not suffice."""
-    world = long_way(5)
+    world = many_changes(5)
     bundle = Bundle.decode(proof(world))
     sizes = [0, *(size for size, _ in world.book.all_changes), world.size]
     path = encode_way(world.consistency(sizes[number], sizes[number + 2])) if number else b""
-    shown, head = [*bundle.changes[:number], *bundle.changes[number + 1 :]], bundle.head
-    if number < len(shown):
-        shown[number] = replace(shown[number], consistency=path)
+    included, head = [*bundle.changes[:number], *bundle.changes[number + 1 :]], bundle.head
+    if number < len(included):
+        included[number] = replace(included[number], consistency=path)
     else:
         head = replace(head, consistency=path)
-    raw = replace(bundle, changes=tuple(shown), head=head).encode()
+    raw = replace(bundle, changes=tuple(included), head=head).encode()
     assert verdict(raw, world.genesis.chain_id, None) == "CERTIFICATE_INVALID"
     assert reference_verdict(raw, world.genesis.chain_id, None) == "CERTIFICATE_INVALID"
 
@@ -204,11 +204,11 @@ def test_a_change_that_leads_to_no_later_witnesses_is_refused():
     world.write_consortium(world.consortium)  # its set number stays
     world.note_change()
     world.append()
-    shown = [
+    included = [
         world.builder(size + 1).bundle(world.builder(size + 1).head_claim(), size - 1)
         for size, _ in world.book.all_changes
     ]
-    both = tuple(change for raw in shown for change in changes(raw))
+    both = tuple(change for raw in included for change in changes(raw))
     first = replace(both[0], consistency=b"")
     raw = replace(Bundle.decode(proof(world)), changes=(first, both[1])).encode()
     with refused(Code.PROOF_MEMBERS, "no later witnesses"):
@@ -260,7 +260,7 @@ def test_a_quorum_that_was_larger_for_a_time_costs_a_step_and_no_proof():
 
 
 def test_a_recovery_file_has_room_for_a_long_proof():
-    world = long_way(250)
+    world = many_changes(250)
     assert len(world.recover().raw) > 1 << 20
     world.append()
     check(world, proof(world))
@@ -282,7 +282,7 @@ def test_a_client_at_the_head_of_a_change_goes_on_when_others_sign_it_anew():
 
 
 def test_a_certificate_that_was_missing_counts_as_soon_as_it_comes():
-    world = long_way(3)
+    world = many_changes(3)
     certificates = world.book.all_changes
     book = Book([certificates[0], certificates[2]], world.book.all_members)
     paths = ChangePaths(book, world.genesis.body, world.endorsements.get)

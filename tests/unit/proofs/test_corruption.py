@@ -123,45 +123,45 @@ def is_another_truth(case: Case, raw: bytes) -> bool:
     return is_true_in_part(claim, case.world)
 
 
-def is_true_in_part(claim: Claim, found: World) -> bool:
+def is_true_in_part(claim: Claim, ledger: World) -> bool:
     """Whether a claim of single items says nothing but what is so, though perhaps less or other."""
     match claim:
         case BlockClaim():  # one empty block in the place of another
-            block = found.blocks[BlockHeader.decode(claim.block.header).height]
+            block = ledger.blocks[BlockHeader.decode(claim.block.header).height]
             return (claim.transactions, claim.receipts) == (block.transactions, block.receipts)
         case StateClaim():
-            state = found.states[BlockHeader.decode(claim.block.header).height]
+            state = ledger.states[BlockHeader.decode(claim.block.header).height]
             return all(state.get(each.key) == each.value for each in claim.values)
         case PartsClaim():
             height = BlockHeader.decode(claim.block.header).height
-            wholes = {part.id: found.twin(TwinId(part.id), height) for part in claim.twins}
+            wholes = {part.id: ledger.twin(TwinId(part.id), height) for part in claim.twins}
             return all(
                 part.record == wholes[part.id].twin.value
                 and {leaf_of(each) for each in part.leaves} <= set(wholes[part.id].leaves)
                 for part in claim.twins
             )
         case TransactionsClaim():
-            return all(holds(found, each) for each in claim.blocks)
+            return all(holds(ledger, each) for each in claim.blocks)
         case _:
             return False
 
 
-def leaf_of(shown: LeafProof) -> TwinLeaf:
-    return TwinLeaf(shown.leaf.key, shown.leaf.salt, shown.leaf.record)
+def leaf_of(disclosed: LeafProof) -> TwinLeaf:
+    return TwinLeaf(disclosed.leaf.key, disclosed.leaf.salt, disclosed.leaf.record)
 
 
-def holds(found: World, shown: BlockOutcomes) -> bool:
-    block = found.blocks[BlockHeader.decode(shown.block.header).height]
+def holds(ledger: World, disclosed: BlockOutcomes) -> bool:
+    block = ledger.blocks[BlockHeader.decode(disclosed.block.header).height]
     pairs = list(zip(block.transactions, block.receipts, strict=True))
-    return all((each.transaction, each.receipt) in pairs for each in shown.transactions)
+    return all((each.transaction, each.receipt) in pairs for each in disclosed.transactions)
 
 
-def corrupt(way: Callable[[Case, random.Random], bytes | None], count: int) -> Counter[str]:
-    chance = random.Random(way.__name__)
-    found: Counter[str] = Counter()
-    while found.total() < count:
+def corrupt(corruption: Callable[[Case, random.Random], bytes | None], count: int) -> Counter[str]:
+    chance = random.Random(corruption.__name__)
+    verdicts: Counter[str] = Counter()
+    while verdicts.total() < count:
         case = chance.choice(cases())
-        raw = way(case, chance)
+        raw = corruption(case, chance)
         if raw is None or raw == case.raw:
             continue
         ours, theirs = both(case, raw)
@@ -169,18 +169,18 @@ def corrupt(way: Callable[[Case, random.Random], bytes | None], count: int) -> C
             continue
         assert ours in NAMES, (case.name, ours)
         assert ours == theirs, case.name
-        found[ours] += 1
-    return found
+        verdicts[ours] += 1
+    return verdicts
 
 
-@pytest.mark.parametrize("way", CLASSES, ids=lambda way: way.__name__)
-def test_no_corrupted_bundle_verifies(way: Callable[[Case, random.Random], bytes | None]):
-    print(way.__name__, dict(corrupt(way, 100)))
+@pytest.mark.parametrize("way", CLASSES, ids=lambda corruption: corruption.__name__)
+def test_no_corrupted_bundle_verifies(corruption: Callable[[Case, random.Random], bytes | None]):
+    print(corruption.__name__, dict(corrupt(corruption, 100)))
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("way", CLASSES, ids=lambda way: way.__name__)
+@pytest.mark.parametrize("way", CLASSES, ids=lambda corruption: corruption.__name__)
 def test_no_corrupted_bundle_of_a_thousand_verifies(
-    way: Callable[[Case, random.Random], bytes | None],
+    corruption: Callable[[Case, random.Random], bytes | None],
 ):
-    print(way.__name__, dict(corrupt(way, 1_000)))
+    print(corruption.__name__, dict(corrupt(corruption, 1_000)))

@@ -35,7 +35,7 @@ def head(world: World, size: int = 0, *, since: int = 0, without: tuple[str, ...
     return builder.bundle(builder.head_claim(), since)
 
 
-def standing(world: World, size: int = 0) -> TrustState:
+def trust_at(world: World, size: int = 0) -> TrustState:
     return follow(head(world, size), world.genesis.chain_id, None)
 
 
@@ -65,14 +65,14 @@ def begun_at(raw: bytes, known: TrustState) -> bytes:
 
 @pytest.mark.parametrize("size", range(1, 10))
 def test_a_client_follows_from_every_head_to_every_later_one(size: int):
-    known = standing(grown(), size)
+    known = trust_at(grown(), size)
     for later in range(size, 11):
         moved = follows(grown(), head(grown(), later, since=size), known)
-        assert (moved.size, moved.consortium) == (later, standing(grown(), later).consortium)
+        assert (moved.size, moved.consortium) == (later, trust_at(grown(), later).consortium)
 
 
 def test_the_same_head_by_another_quorum_changes_nothing():
-    known = standing(grown())
+    known = trust_at(grown())
     again = head(grown(), since=known.size, without=("utility",))
     assert follows(grown(), again, known) is known
 
@@ -90,21 +90,23 @@ def test_the_same_head_by_another_quorum_changes_nothing():
     ],
 )
 @pytest.mark.parametrize("size", [1, 4, 8, 9])
-def test_an_older_certified_head_is_a_rollback(told: Callable[[TrustState, int], bytes], size: int):
-    known = standing(grown())
+def test_an_older_certified_head_is_a_rollback(
+    answer: Callable[[TrustState, int], bytes], size: int
+):
+    known = trust_at(grown())
     with refused(Code.HEAD_ROLLED_BACK, "known size 10"):
-        follows(grown(), told(known, size), known)
+        follows(grown(), answer(known, size), known)
 
 
 def test_a_newer_head_without_the_way_from_the_known_one_is_a_rollback():
     with refused(Code.HEAD_ROLLED_BACK, "genesis"):
-        follows(grown(), head(grown()), standing(grown(), 8))
+        follows(grown(), head(grown()), trust_at(grown(), 8))
     with refused(Code.HEAD_ROLLED_BACK, "begins at size 7"):
-        follows(grown(), head(grown(), since=7), standing(grown(), 8))
+        follows(grown(), head(grown(), since=7), trust_at(grown(), 8))
 
 
 def test_the_head_of_an_epoch_that_has_ended_is_refused():
-    world, known = recovered_world(), standing(recovered_world())
+    world, known = recovered_world(), trust_at(recovered_world())
     with refused(Code.HEAD_ROLLED_BACK, "genesis"):
         follows(world, head(world, 7), known)
     with refused(Code.CERTIFICATE_INVALID):
@@ -114,7 +116,7 @@ def test_the_head_of_an_epoch_that_has_ended_is_refused():
 @pytest.mark.parametrize("size", [3, 7, 8, 9, 10])
 def test_another_certified_head_of_the_known_size_is_a_conflict(size: int):
     """At 3 and 7 the newest block changed the witnesses, so those before it certified it."""
-    known = standing(grown(), size)
+    known = trust_at(grown(), size)
     other = other_since(size - 1, 1)
     with refused(Code.HEAD_CONFLICT):
         follows(grown(), head(other, since=size), known)
@@ -123,7 +125,7 @@ def test_another_certified_head_of_the_known_size_is_a_conflict(size: int):
 
 
 def test_another_head_of_the_known_size_that_no_quorum_signed_is_no_conflict():
-    known, other = standing(grown(), 9), other_since(8, 1)
+    known, other = trust_at(grown(), 9), other_since(8, 1)
     bundle = Bundle.decode(begun_at(head(other, since=9), known))
     lines = bundle.head.certificate.split(b"\n")
     shorn = replace(bundle.head, certificate=b"\n".join([*lines[:5], b""]))
@@ -132,7 +134,7 @@ def test_another_head_of_the_known_size_that_no_quorum_signed_is_no_conflict():
 
 
 def test_a_larger_head_of_another_history_is_a_conflict():
-    known, other = standing(grown(), 9), other_since(8, 4)
+    known, other = trust_at(grown(), 9), other_since(8, 4)
     with refused(Code.HEAD_CONFLICT, "another history below size 9"):
         follows(grown(), head(other, since=9), known)
     with refused(Code.PROOF_CONSISTENCY):
@@ -141,30 +143,30 @@ def test_a_larger_head_of_another_history_is_a_conflict():
 
 def test_a_claim_proven_under_an_older_head_holds_under_no_newer_one():
     claim = encode_claim(grown().builder(8).twin_claim(TANK))
-    assert check_bare_claim(claim, standing(grown(), 8))[1].header.height == 7
+    assert check_bare_claim(claim, trust_at(grown(), 8))[1].header.height == 7
     with refused(Code.PROOF_INCLUSION):
-        check_bare_claim(claim, standing(grown()))
+        check_bare_claim(claim, trust_at(grown()))
 
 
 def test_an_old_claim_proven_under_the_newest_head_says_its_height():
     claim = encode_claim(grown().builder().twin_claim(TANK, 7))
-    assert check_bare_claim(claim, standing(grown()))[1].header.height == 7
+    assert check_bare_claim(claim, trust_at(grown()))[1].header.height == 7
 
 
 def test_a_claim_of_another_history_is_refused():
     claim = encode_claim(other_since(8, 2).builder().twin_claim(TANK))
     with refused(Code.PROOF_INCLUSION):
-        check_bare_claim(claim, standing(grown()))
+        check_bare_claim(claim, trust_at(grown()))
 
 
 def test_nothing_is_proven_to_whoever_knows_no_head():
-    known = replace(standing(grown()), head=None)
+    known = replace(trust_at(grown()), head=None)
     with refused(Code.PROOF_NOT_ANCHORED):
         check_bare_claim(encode_claim(grown().builder().twin_claim(TANK)), known)
 
 
 def test_a_claim_is_no_head():
-    known, builder = standing(grown()), grown().builder()
+    known, builder = trust_at(grown()), grown().builder()
     claim = builder.twin_claim(TANK)
     for raw, before in ((builder.bundle(claim), None), (builder.bundle(claim, 10), known)):
         with refused(Code.PROOF_INVALID):
@@ -172,7 +174,7 @@ def test_a_claim_is_no_head():
 
 
 def test_the_same_head_with_a_block_that_it_does_not_hold_is_refused():
-    known, bundle = standing(grown()), Bundle.decode(head(grown(), since=10))
+    known, bundle = trust_at(grown()), Bundle.decode(head(grown(), since=10))
     other = other_since(9, 1)
     foreign = other.builder().head_claim()
     with refused(Code.PROOF_INCLUSION):

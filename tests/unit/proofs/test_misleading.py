@@ -1,4 +1,4 @@
-"""A proof never reads like one of something else, in neither verifier."""
+"""In neither verifier can a proof be mistaken for a proof of something else."""
 
 from collections.abc import Sequence
 
@@ -27,9 +27,9 @@ CHAIN_ID = world().genesis.chain_id
 LONG = "a" * 60
 
 
-def verdicts(found: World, claim: Claim) -> tuple[str, str]:
+def verdicts(ledger: World, claim: Claim) -> tuple[str, str]:
     """What both verifiers say of a claim under the newest head."""
-    raw, chain_id = found.builder().bundle(claim), found.genesis.chain_id
+    raw, chain_id = ledger.builder().bundle(claim), ledger.genesis.chain_id
     return verdict(raw, chain_id, None), reference_verdict(raw, chain_id, None)
 
 
@@ -37,7 +37,7 @@ def sentences(claim: Claim) -> str:
     return " ".join(verify(world().builder().bundle(claim), CHAIN_ID).sentences)
 
 
-def shown(builder: Builder, height: int, index: int) -> TransactionClaim:
+def claim_of(builder: Builder, height: int, index: int) -> TransactionClaim:
     """The claim that somebody would make of any transaction of a block."""
     outcome = BlockTrees(builder, height).outcome(index)
     fields = {name: getattr(outcome, name) for name in OutcomeProof.__slots__}
@@ -54,21 +54,21 @@ def spoilt(raw: bytes) -> list[bytes]:
 @pytest.mark.parametrize("kind", [0, 1], ids=["a wrong signature", "a doubled body"])
 @pytest.mark.parametrize("first", [True, False], ids=["before", "after"])
 def test_a_spoilt_copy_is_no_outcome_of_the_transaction(kind: int, first: bool):
-    found = World()
-    found.append(found.sign(create("tank-1", set_("n", 1))))
-    good = found.sign(update("tank-1", increment("n", 1)))
+    ledger = World()
+    ledger.append(ledger.sign(create("tank-1", set_("n", 1))))
+    good = ledger.sign(update("tank-1", increment("n", 1)))
     copy = spoilt(good)[kind]
-    found.append(*([copy, good] if first else [good, copy]))
-    builder, height = found.builder(), found.size - 1
+    ledger.append(*([copy, good] if first else [good, copy]))
+    builder, height = ledger.builder(), ledger.size - 1
     at = 0 if first else 1
-    spoilt_claim = shown(builder, height, at)
-    assert verdicts(found, spoilt_claim) == ("PROOF_TRANSACTION", "PROOF_TRANSACTION")
+    spoilt_claim = claim_of(builder, height, at)
+    assert verdicts(ledger, spoilt_claim) == ("PROOF_TRANSACTION", "PROOF_TRANSACTION")
     with refused(Code.PROOF_TRANSACTION, "this copy did not count"):
-        verify(builder.bundle(spoilt_claim), found.genesis.chain_id)
-    claim = transaction_claim(builder, parse(good, found.genesis.limits).id)
-    assert claim == shown(builder, height, 1 - at)
-    assert verdicts(found, claim) == ("PROVEN", "PROVEN")
-    of_block = verify(builder.bundle(block_claim(builder, height)), found.genesis.chain_id)
+        verify(builder.bundle(spoilt_claim), ledger.genesis.chain_id)
+    claim = transaction_claim(builder, parse(good, ledger.genesis.limits).id)
+    assert claim == claim_of(builder, height, 1 - at)
+    assert verdicts(ledger, claim) == ("PROVEN", "PROVEN")
+    of_block = verify(builder.bundle(block_claim(builder, height)), ledger.genesis.chain_id)
     outcomes = [each["outcome"] for each in of_block.claim.facts["transactions"]]
     assert outcomes == (["NOT_CONSUMED", "COMMITTED"] if first else ["COMMITTED", "NOT_CONSUMED"])
     some = block_transactions_claim(builder, height, [1 - at], everything)
@@ -77,10 +77,10 @@ def test_a_spoilt_copy_is_no_outcome_of_the_transaction(kind: int, first: bool):
 
 
 def test_a_rejected_transaction_is_proven_rejected_for_good_and_not_why():
-    found = World()
-    found.append(found.sign(update("gone", set_("x", 1))))
-    claim = shown(found.builder(), found.size - 1, 0)
-    proven = verify(found.builder().bundle(claim), found.genesis.chain_id)
+    ledger = World()
+    ledger.append(ledger.sign(update("gone", set_("x", 1))))
+    claim = claim_of(ledger.builder(), ledger.size - 1, 0)
+    proven = verify(ledger.builder().bundle(claim), ledger.genesis.chain_id)
     assert "It was rejected and never takes effect." in proven.sentences
     assert any("why it was rejected" in each for each in proven.not_proven)
     assert "TWIN_NOT_FOUND" not in str(proven.as_json())
@@ -135,13 +135,13 @@ def test_keys_of_the_state_are_told_whole_and_never_become_one():
 
 
 def test_a_model_cannot_say_that_its_twin_is_retired():
-    found = World()
+    ledger = World()
     models: Sequence[str] = ("x, retired", "x', retired, model 'y")
-    found.append(*[found.sign(create(f"t-{n}", model=each)) for n, each in enumerate(models)])
-    builder = found.builder()
+    ledger.append(*[ledger.sign(create(f"t-{n}", model=each)) for n, each in enumerate(models)])
+    builder = ledger.builder()
     for number in range(len(models)):
         claim = builder.twin_claim(TwinId(f"t-{number}"))
-        (sentence, *_) = verify(builder.bundle(claim), found.genesis.chain_id).sentences
+        (sentence, *_) = verify(builder.bundle(claim), ledger.genesis.chain_id).sentences
         assert sentence.count("'") == 2
         assert sentence.endswith("'.")
 
@@ -149,7 +149,7 @@ def test_a_model_cannot_say_that_its_twin_is_retired():
 def test_the_file_of_the_page_says_what_the_claim_is_about():
     builder = world().builder()
     absent = builder.property_claim(PUMP, f"reported/{LONG}".encode())
-    refusal = shown(builder, 4, 1)
-    told = [REFERENCE.about(builder.bundle(claim)) for claim in (absent, refusal)]
-    assert told[0] == f"property, id 'pump-7', key b'reported/{LONG}', which it has not"
-    assert told[1] == f"transaction, {transaction_id(world(), 4, 1).hex()}, REJECTED"
+    refusal = claim_of(builder, 4, 1)
+    subjects = [REFERENCE.about(builder.bundle(claim)) for claim in (absent, refusal)]
+    assert subjects[0] == f"property, id 'pump-7', key b'reported/{LONG}', which it has not"
+    assert subjects[1] == f"transaction, {transaction_id(world(), 4, 1).hex()}, REJECTED"

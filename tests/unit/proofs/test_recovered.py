@@ -24,47 +24,47 @@ from twinledger.proofs.verify import check_head_not_truncated, verify, verify_re
 CHAIN = world().genesis.chain_id
 
 
-def recovery_of(found) -> bytes:
-    (shown,) = [
+def recovery_of(ledger) -> bytes:
+    (proof,) = [
         change
-        for change in Bundle.decode(found.builder().bundle(found.builder().head_claim())).changes
+        for change in Bundle.decode(ledger.builder().bundle(ledger.builder().head_claim())).changes
         if isinstance(change, RecoveryProof)
     ]
-    return shown.recovery
+    return proof.recovery
 
 
 def test_a_proof_across_a_recovery_says_so_and_what_may_be_lost():
     builder = recovered_world().builder()
     proven = verify(builder.bundle(builder.twin_claim(TANK)), CHAIN)
     assert proven.certificate.checkpoint.origin.endswith("/epoch-1")
-    (said,) = [sentence for sentence in proven.sentences if "epoch 1" in sentence]
-    assert "goes on from height 6" in said
-    assert "maker/admin, plant/admin, regulator/admin" in said
-    assert "heights 7 to 8 before may be lost" in said
+    (epoch_sentence,) = [sentence for sentence in proven.sentences if "epoch 1" in sentence]
+    assert "goes on from height 6" in epoch_sentence
+    assert "maker/admin, plant/admin, regulator/admin" in epoch_sentence
+    assert "heights 7 to 8 before may be lost" in epoch_sentence
 
 
 def test_a_head_of_the_new_epoch_leads_on_within_it():
-    found = recovered_world()
-    old = found.builder(8)
+    ledger = recovered_world()
+    old = ledger.builder(8)
     trusted = verify(old.bundle(old.head_claim()), CHAIN).trusted
     assert trusted is not None
-    builder = found.builder()
+    builder = ledger.builder()
     raw = builder.bundle(builder.twin_claim(TANK), 8)
     assert verify(raw, None, trusted).claim.header.height == 9
 
 
 def test_an_old_receipt_verifies_as_before_and_was_not_cut_off():
-    found = world()
-    builder = found.builder(7)
-    proven = verify(builder.bundle(transaction_claim(builder, transaction_id(found, 1))), CHAIN)
+    ledger = world()
+    builder = ledger.builder(7)
+    proven = verify(builder.bundle(transaction_claim(builder, transaction_id(ledger, 1))), CHAIN)
     opened = verify_recovery(recovery_of(recovered_world()), CHAIN)
     check_not_truncated(proven.claim.header.height, proven.certificate, opened)
 
 
 def test_a_certified_receipt_beyond_the_fork_convicts_who_signed_the_recovery():
-    found = world()
-    builder = found.builder()
-    proven = verify(builder.bundle(transaction_claim(builder, transaction_id(found, 7))), CHAIN)
+    ledger = world()
+    builder = ledger.builder()
+    proven = verify(builder.bundle(transaction_claim(builder, transaction_id(ledger, 7))), CHAIN)
     opened = verify_recovery(recovery_of(recovered_world()), CHAIN)
     with refused(Code.PROOF_TRUNCATED, "height 7 was certified") as _:
         check_not_truncated(proven.claim.header.height, proven.certificate, opened)
@@ -107,9 +107,9 @@ def test_a_head_that_a_client_kept_convicts_whatever_it_began_at(size: int, sinc
 def test_a_kept_head_convicts_though_keys_changed_before_and_after_the_fork():
     """Its certificate names the keys that the client knew, and the fork's witnesses have others."""
     cut_off, recovered = World(), World()
-    for found in (cut_off, recovered):
-        found.append()
-        found.change_witness_key("utility", without=["plant"])
+    for ledger in (cut_off, recovered):
+        ledger.append()
+        ledger.change_witness_key("utility", without=["plant"])
     chain_id, file = recovered.genesis.chain_id, recovered.recover(lost=0).raw
     for name in ("maker", "utility"):
         cut_off.change_witness_key(name, without=["plant"])
@@ -123,8 +123,8 @@ def test_a_kept_head_convicts_though_keys_changed_before_and_after_the_fork():
 def test_a_kept_head_convicts_though_a_member_came_after_the_fork():
     """Its client began after that, and the newcomer signed too, whom the fork's witnesses lack."""
     cut_off, recovered = World(), World()
-    for found in (cut_off, recovered):
-        found.append()
+    for ledger in (cut_off, recovered):
+        ledger.append()
     chain_id, file = recovered.genesis.chain_id, recovered.recover(lost=0).raw
     cut_off.admit("new")
     began = cut_off.size
@@ -136,8 +136,8 @@ def test_a_kept_head_convicts_though_a_member_came_after_the_fork():
 
 def test_a_head_that_was_not_cut_off_convicts_nobody():
     file = recovery_of(recovered_world())
-    for found, size in ((world(), 7), (recovered_world(), 9)):
-        builder = found.builder(size)
+    for ledger, size in ((world(), 7), (recovered_world(), 9)):
+        builder = ledger.builder(size)
         check_head_not_truncated(builder.bundle(builder.head_claim(), 4), file, CHAIN)
     builder = world().builder()
     check_head_not_truncated(
@@ -155,9 +155,9 @@ def test_a_head_that_was_not_cut_off_convicts_nobody():
 @pytest.mark.parametrize("by", [["maker", "plant"], ["maker", "plant", "regulator", "utility"]])
 def test_a_recovery_that_not_exactly_a_quorum_signed_leads_nowhere(by: list[str]):
     """No honest node takes it, so the world has no such epoch: the file alone is shown."""
-    found = until_the_second_change()
-    file = found.recover(by)
-    assert found.consortium.epoch == 0
+    ledger = until_the_second_change()
+    file = ledger.recover(by)
+    assert ledger.consortium.epoch == 0
     with refused(Code.PROOF_RECOVERY):
         verify_recovery(file.raw, CHAIN)
 
@@ -171,12 +171,12 @@ def test_an_epoch_without_its_recovery_is_refused_by_both():
 
 
 def test_two_recoveries_one_after_the_other_are_shown_by_the_newer_alone():
-    found = until_the_second_change()
-    found.recover()
-    found.append(found.sign(update("tank-1", set_("level", 7.0))))
-    found.recover(["plant", "regulator", "utility"], lost=0)
-    found.append(found.sign(update("tank-1", set_("level", 8.0))))
-    builder = found.builder()
+    ledger = until_the_second_change()
+    ledger.recover()
+    ledger.append(ledger.sign(update("tank-1", set_("level", 7.0))))
+    ledger.recover(["plant", "regulator", "utility"], lost=0)
+    ledger.append(ledger.sign(update("tank-1", set_("level", 8.0))))
+    builder = ledger.builder()
     raw = builder.bundle(builder.twin_claim(TANK))
     assert len(Bundle.decode(raw).changes) == 1
     proven = verify(raw, CHAIN)
@@ -191,8 +191,8 @@ def test_a_recovery_of_another_chain_leads_nowhere():
 
 
 def test_the_block_that_opens_an_epoch_has_no_transactions_and_the_time_of_its_parent():
-    found = recovered_world()
-    opening, parent = found.blocks[7], found.blocks[6]
+    ledger = recovered_world()
+    opening, parent = ledger.blocks[7], ledger.blocks[6]
     assert opening.transactions == ()
     assert opening.header.time_us == parent.header.time_us
     assert b"recovery/0000000001" in opening.writes

@@ -43,14 +43,14 @@ def test_the_id_and_who_signed_it():
 def test_the_statement_and_what_may_be_lost():
     (text,) = CONTENT["statements"]
     body, _, lines = text.encode().partition(b"\n\n")
-    said = json.loads(body)
-    node = leaf("consortium_before")["members"][said["member"]]["nodes"][said["node"]]
+    fields = json.loads(body)
+    node = leaf("consortium_before")["members"][fields["member"]]["nodes"][fields["node"]]
     ((name, signature),) = signed(lines)
     assert name == "log_key"
     message = b"twinledger/v1/sign-statement\0" + body + b"\n"
     VerifyKey(node["log_key"]).verify(message, signature)
-    reaches = max(said["committed_height"], said["signed"]["size"] - 1)
-    fork = said["certified"]["size"] - 1
+    reaches = max(fields["committed_height"], fields["signed"]["size"] - 1)
+    fork = fields["certified"]["size"] - 1
     assert CONTENT["fork"]["height"] == fork
     assert CONTENT["may_be_lost"] == {"first": fork + 1, "last": reaches}
 
@@ -62,11 +62,11 @@ def test_the_consortium_of_the_new_epoch_follows_from_the_file():
     for text in CONTENT["members"]:
         joining = json.loads(text.encode().partition(b"\n\n")[0])
         node = joining["node"]
-        found = after["members"][joining["name"]]
-        assert found["admins"] == before["members"][joining["name"]]["admins"]
-        assert list(found["nodes"]) == [node["id"]]
-        assert found["nodes"][node["id"]]["witness_key"].hex() == node["witness_key"]
-        assert found["nodes"][node["id"]]["voter"] is True
+        entry = after["members"][joining["name"]]
+        assert entry["admins"] == before["members"][joining["name"]]["admins"]
+        assert list(entry["nodes"]) == [node["id"]]
+        assert entry["nodes"][node["id"]]["witness_key"].hex() == node["witness_key"]
+        assert entry["nodes"][node["id"]]["voter"] is True
 
 
 def nodes(names: list[str]) -> bytes:

@@ -67,7 +67,7 @@ def test_three_of_four_signatures_are_enough_and_two_are_not():
 def without_change(number: int) -> bytes:
     builder = world().builder(endorsed=False)
     bundle = Bundle.decode(builder.bundle(builder.head_claim()))
-    changes = tuple(each for place, each in enumerate(bundle.changes) if place != number)
+    changes = tuple(each for position, each in enumerate(bundle.changes) if position != number)
     return replace(bundle, changes=changes).encode()
 
 
@@ -78,20 +78,20 @@ def test_a_change_of_the_witnesses_that_is_shown_cannot_be_left_out(number: int)
 
 
 def test_the_head_that_ends_at_a_change_is_certified_by_the_set_before():
-    found = World()
-    found.append()
-    found.replace_voter("maker", "maker-2")
-    builder = found.builder()
+    ledger = World()
+    ledger.append()
+    ledger.replace_voter("maker", "maker-2")
+    builder = ledger.builder()
     raw = builder.bundle(builder.head_claim())
-    proven = verify(raw, found.genesis.chain_id)
+    proven = verify(raw, ledger.genesis.chain_id)
     assert "maker/maker-1" in [name for name, _ in proven.signers]
     trusted = proven.trusted
     assert trusted is not None
     # While nothing comes after it, it is still the newest, and trusted as it stands.
-    again = found.builder()
-    verify(again.bundle(again.head_claim(), found.size), trusted=trusted)
-    found.append()
-    later = found.builder()
+    again = ledger.builder()
+    verify(again.bundle(again.head_claim(), ledger.size), trusted=trusted)
+    ledger.append()
+    later = ledger.builder()
     proven = verify(later.bundle(later.head_claim(), trusted.size), trusted=trusted)
     assert "maker/maker-2" in [name for name, _ in proven.signers]
 
@@ -128,35 +128,35 @@ def test_a_trusted_file_that_lacks_the_witnesses_of_its_head_serves_from_the_nex
 
 
 def test_a_head_at_the_last_change_itself_is_not_shown_as_one_after_it():
-    found = World()
-    found.append()
-    found.replace_voter("maker", "maker-2")
-    builder = found.builder()
+    ledger = World()
+    ledger.append()
+    ledger.replace_voter("maker", "maker-2")
+    builder = ledger.builder()
     bundle = Bundle.decode(builder.bundle(builder.head_claim()))
-    size = found.size
+    size = ledger.size
     change = ChangeProof(
-        found.header_bytes(size - 1),
-        encode_way(found.inclusion(size - 1, size)),
-        found.consortium.encode(),
-        found.certificate(size),
+        ledger.header_bytes(size - 1),
+        encode_way(ledger.inclusion(size - 1, size)),
+        ledger.consortium.encode(),
+        ledger.certificate(size),
         b"",
     )
     forged = replace(bundle, changes=(change,)).encode()
     with refused_as({Code.PROOF_MEMBERS, Code.CERTIFICATE_INVALID}):
-        verify(forged, found.genesis.chain_id)
+        verify(forged, ledger.genesis.chain_id)
 
 
 def test_a_disqualified_key_may_sign_the_change_that_removes_it_and_nothing_later():
-    found = World()
-    found.append()
-    found.disqualify("plant", "plant-1")
-    change = found.builder()
-    proven = verify(change.bundle(change.head_claim()), found.genesis.chain_id)
+    ledger = World()
+    ledger.append()
+    ledger.disqualify("plant", "plant-1")
+    change = ledger.builder()
+    proven = verify(change.bundle(change.head_claim()), ledger.genesis.chain_id)
     assert "plant/plant-1" in [name for name, _ in proven.signers]
-    found.append()
-    later = found.builder()
+    ledger.append()
+    later = ledger.builder()
     raw = later.bundle(later.head_claim())
-    proven = verify(raw, found.genesis.chain_id)
+    proven = verify(raw, ledger.genesis.chain_id)
     assert [name for name, _ in proven.signers] == [
         "maker/maker-1",
         "regulator/regulator-1",
@@ -164,15 +164,17 @@ def test_a_disqualified_key_may_sign_the_change_that_removes_it_and_nothing_late
     ]
     assert (proven.quorum, proven.witnesses) == (3, 3)
     bundle = Bundle.decode(raw)
-    by_all = replace(bundle.head, certificate=certified_by_all(found))
+    by_all = replace(bundle.head, certificate=certified_by_all(ledger))
     with refused(Code.CERTIFICATE_INVALID, "plant/plant-1 is no witness"):
-        verify(replace(bundle, head=by_all).encode(), found.genesis.chain_id)
+        verify(replace(bundle, head=by_all).encode(), ledger.genesis.chain_id)
 
 
-def certified_by_all(found: World) -> bytes:
+def certified_by_all(ledger: World) -> bytes:
     """The newest head, cosigned by everybody who was a witness at genesis."""
-    founders = witness_set(found.genesis.consortium)
-    head = Checkpoint(origin_of(found.genesis.chain_id), found.size, found.history_root(found.size))
+    founders = witness_set(ledger.genesis.consortium)
+    head = Checkpoint(
+        origin_of(ledger.genesis.chain_id), ledger.size, ledger.history_root(ledger.size)
+    )
     keys = {each.name: witness_key(each.name.partition("/")[2]) for each in founders.witnesses}
     made = [cosign(key, name, head, 1) for name, key in keys.items()]
     return certify(founders, head, made).encode()
@@ -199,17 +201,17 @@ def test_what_is_added_to_the_genesis_body_makes_another_chain(surplus: bytes) -
 
 
 def test_pruned_bodies_leave_count_and_order_provable():
-    found = World()
-    found.append(found.sign(create("pump-7", set_("flow", 1.0))))
-    found.append(found.sign(update("pump-7", set_("flow", 2.0))))
-    found.append(found.sign(update("pump-7", set_("flow", 3.0))))
-    found.pruned_below = 3
-    builder = found.builder()
-    proven = verify(builder.bundle(history_claim(builder, PUMP)), found.genesis.chain_id)
+    ledger = World()
+    ledger.append(ledger.sign(create("pump-7", set_("flow", 1.0))))
+    ledger.append(ledger.sign(update("pump-7", set_("flow", 2.0))))
+    ledger.append(ledger.sign(update("pump-7", set_("flow", 3.0))))
+    ledger.pruned_below = 3
+    builder = ledger.builder()
+    proven = verify(builder.bundle(history_claim(builder, PUMP)), ledger.genesis.chain_id)
     assert [each["pruned"] for each in proven.claim.facts["updates"]] == [True, True, False]
     assert "The content of 2 updates is PRUNED." in proven.sentences
     with refused(Code.PRUNED, "3"):
-        transaction_claim(builder, transaction_id(found, 1))
+        transaction_claim(builder, transaction_id(ledger, 1))
 
 
 def test_silence_is_refused_for_a_twin_that_was_updated():
@@ -260,9 +262,9 @@ def test_a_name_with_control_characters_reaches_no_terminal():
 def test_sides_lead_where_the_path_of_rfc_9162_leads(count: int, data: st.DataObject):
     index = data.draw(st.integers(0, count - 1))
     leaves = [b"leaf %d" % n for n in range(count)]
-    way = inclusion_proof(MemoryHistory.of(leaves), index, count)
+    audit_path = inclusion_proof(MemoryHistory.of(leaves), index, count)
     sides = sides_of(index, count)
-    check_leaf(tree_hash(leaves), leaves[index], way, sides)
-    for wrong in {0, sides ^ 1, sides | 1 << len(way), -1} - {sides}:
+    check_leaf(tree_hash(leaves), leaves[index], audit_path, sides)
+    for wrong in {0, sides ^ 1, sides | 1 << len(audit_path), -1} - {sides}:
         with refused(Code.PROOF_INVALID):
-            check_leaf(tree_hash(leaves), leaves[index], way, wrong)
+            check_leaf(tree_hash(leaves), leaves[index], audit_path, wrong)

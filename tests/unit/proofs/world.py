@@ -67,7 +67,7 @@ class Part(NamedTuple):
     proof: StateProof | None
 
 
-class Place(NamedTuple):
+class Location(NamedTuple):
     version: int
     height: int
     transaction_index: int
@@ -136,12 +136,12 @@ class World(Chain):
         When the old one's key is lost, the new one's speaks for the member; somebody else is away.
         """
         before = self.consortium
-        found = before.member(MemberName(name))
-        assert found is not None
-        (old,) = found.nodes
+        record = before.member(MemberName(name))
+        assert record is not None
+        (old,) = record.nodes
         new, witness = node(node_id, 9000 + len(self.blocks)), f"{name}/{node_id}"
-        self._endorse(found, old.witness_key, new.witness_key, witness)
-        changed = replace(found, nodes=(replace(new, previous_key=old.witness_key),))
+        self._endorse(record, old.witness_key, new.witness_key, witness)
+        changed = replace(record, nodes=(replace(new, previous_key=old.witness_key),))
         after = replace(before.with_member(changed), set_number=before.set_number + 1)
         self.write_consortium(after)
         if lost:
@@ -161,24 +161,24 @@ class World(Chain):
 
     def change_admin(self, name: str, *, without: Sequence[str] = ()) -> None:
         """A block in which a member's admin gets another key."""
-        found = self.consortium.member(MemberName(name))
-        assert found is not None
+        record = self.consortium.member(MemberName(name))
+        assert record is not None
         key = signer(f"{name}/admin {self.size}").key
         self._keys[key.public_key] = key
-        self._endorse(found, None, key.public_key, f"{name}/admin")
-        changed = replace(found, admins=(Admin("admin", key.public_key),))
+        self._endorse(record, None, key.public_key, f"{name}/admin")
+        changed = replace(record, admins=(Admin("admin", key.public_key),))
         self.change(self.consortium.with_member(changed), without=without)
 
     def change_witness_key(self, name: str, *, without: Sequence[str] = ()) -> None:
         """A block in which a member's node gets another witness key."""
-        found = self.consortium.member(MemberName(name))
-        assert found is not None
+        record = self.consortium.member(MemberName(name))
+        assert record is not None
         key = signer(f"{name} witness {self.size}").key
         self._keys[key.public_key] = key
-        (old,) = found.nodes
-        self._endorse(found, old.witness_key, key.public_key, f"{name}/{old.node_id}")
+        (old,) = record.nodes
+        self._endorse(record, old.witness_key, key.public_key, f"{name}/{old.node_id}")
         new = replace(old, witness_key=key.public_key, disqualified=False)
-        changed = replace(found, nodes=(new,))
+        changed = replace(record, nodes=(new,))
         self.change(self.consortium.with_member(changed), without=without)
 
     def admit(self, name: str, *, without: Sequence[str] = ()) -> None:
@@ -201,9 +201,9 @@ class World(Chain):
 
     def convict(self, name: str, *, without: Sequence[str] = ()) -> None:
         """A block that disqualifies the key of a member's node, whatever it is."""
-        found = self.consortium.member(MemberName(name))
-        assert found is not None
-        changed = replace(found, nodes=(replace(found.nodes[0], disqualified=True),))
+        record = self.consortium.member(MemberName(name))
+        assert record is not None
+        changed = replace(record, nodes=(replace(record.nodes[0], disqualified=True),))
         self.change(self.consortium.with_member(changed), without=without)
 
     def _endorse(self, member: Member, before: bytes | None, after: bytes, name: str) -> None:
@@ -230,7 +230,7 @@ class World(Chain):
         survivor = self.consortium.member(MemberName("utility"))
         assert survivor is not None
         (of_survivor,) = survivor.nodes
-        said = Statement(
+        content = Statement(
             chain_id,
             epoch - 1,
             survivor.name,
@@ -241,7 +241,7 @@ class World(Chain):
             head,
         )
         log = signer(f"{of_survivor.node_id} log").key
-        statement = SignedStatement.parse(build_statement(said, {"log_key": log}))
+        statement = SignedStatement.parse(build_statement(content, {"log_key": log}))
         proof = builder.bundle(builder.head_claim())
         fork = Fork(size - 1, self.newest.header_hash, head.root, proof)
         brought = [self._fresh(name, epoch, n) for n, name in enumerate(NAMES)]
@@ -254,8 +254,8 @@ class World(Chain):
         self._members.append((self.size - 1, self.consortium.encode()))
         return file
 
-    def _fresh(self, name: str, epoch: int, place: int) -> JoinFile:
-        port = 20_000 + 100 * epoch + 2 * place
+    def _fresh(self, name: str, epoch: int, position: int) -> JoinFile:
+        port = 20_000 + 100 * epoch + 2 * position
         joining = replace(member(name, port), nodes=(node(f"{name}-e{epoch}", port),))
         return JoinFile.parse(join_with(joining))
 
@@ -316,15 +316,15 @@ class World(Chain):
         return Whole(self.state_at(twin_key(twin_id), height), sorted(leaves))
 
     def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> Part:
-        found = self.state_at(twin_key(twin_id), height)
-        if found.value is None:
-            return Part(found, None, None)
-        proof = prove_leaf(self.state, twin_id, Twin.decode(twin_id, found.value).tree, key)
+        entry = self.state_at(twin_key(twin_id), height)
+        if entry.value is None:
+            return Part(entry, None, None)
+        proof = prove_leaf(self.state, twin_id, Twin.decode(twin_id, entry.value).tree, key)
         # Unlike a node, it also proves the absence of a key of no known kind, as a liar would.
         raw = None
         if proof.end is End.LEAF:
             raw = self.states[height][leaf_record_key(LeafPosition(twin_id, key), Code.INTERNAL)]
-        return Part(found, None if raw is None else twin_leaf(key, raw), proof)
+        return Part(entry, None if raw is None else twin_leaf(key, raw), proof)
 
     def transactions(self, height: int) -> Sequence[bytes]:
         if height < self.pruned_below:
@@ -336,9 +336,9 @@ class World(Chain):
         self.transactions(height)
         return self.blocks[height].receipts
 
-    def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[Place]:
-        found = [
-            Place(
+    def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[Location]:
+        locations = [
+            Location(
                 each.version,
                 height,
                 each.transaction_index,
@@ -349,12 +349,12 @@ class World(Chain):
             for each in block.updates
             if each.twin_id == twin_id and each.version > after_version
         ]
-        return found[:limit]
+        return locations[:limit]
 
-    def location(self, transaction_id: bytes) -> Place | None:
+    def location(self, transaction_id: bytes) -> Location | None:
         return next(
             (
-                Place(0, height, each.transaction_index, 0, transaction_id)
+                Location(0, height, each.transaction_index, 0, transaction_id)
                 for height, block in enumerate(self.blocks)
                 for each in block.consumed
                 if each.transaction_id == transaction_id

@@ -33,8 +33,8 @@ def nodes() -> list[Honest]:
     return [Honest.start(number, "a", FOUR) for number in range(4)]
 
 
-def exchange(nodes: list[Honest], said: dict[int, list[SignedHead]]) -> None:
-    for number, heads in said.items():
+def exchange(nodes: list[Honest], sent: dict[int, list[SignedHead]]) -> None:
+    for number, heads in sent.items():
         for node in nodes:
             if node.number != number:
                 node.receive(heads, number)
@@ -110,15 +110,15 @@ def test_a_quorum_certifies_the_newest_head_and_checks_no_lower_one(nodes):
     assert check is not None
     assert check.purpose is Purpose.CERTIFY
     assert {claim.signed.checkpoint.size for claim in check.claims} == {10}
-    found = nodes[0].keeper.checked(check, check.run())
-    assert found.certificate is not None
-    assert check_certificate(found.certificate.raw, FOUR, ORIGIN).checkpoint.size == 10
+    findings = nodes[0].keeper.checked(check, check.run())
+    assert findings.certificate is not None
+    assert check_certificate(findings.certificate.raw, FOUR, ORIGIN).checkpoint.size == 10
     assert nodes[0].keeper.next_check() is None
 
 
 def test_fewer_than_a_quorum_certify_nothing(nodes):
-    said = {node.number: node.sign() for node in nodes[:2]}
-    exchange(nodes, said)
+    sent = {node.number: node.sign() for node in nodes[:2]}
+    exchange(nodes, sent)
     assert [node.certified_size for node in nodes] == [0] * 4
 
 
@@ -165,23 +165,23 @@ def certified_change(nodes: list[Honest]) -> dict[int, list[SignedHead]]:
     """
     for node in nodes:
         node.execute(witnesses(0, 1, 2, 4))
-    said = {node.number: node.sign() for node in nodes}
-    exchange(nodes[:1], {number: said[number] for number in (1, 2)})
+    sent = {node.number: node.sign() for node in nodes}
+    exchange(nodes[:1], {number: sent[number] for number in (1, 2)})
     assert [made.name for made in nodes[0].certificates[-1].cosignatures] == [
         name_of(number) for number in (0, 1, 2)
     ]
-    return said
+    return sent
 
 
 def test_a_late_signature_is_added_to_the_certificate_of_a_change(nodes):
-    said = certified_change(nodes)
-    nodes[0].receive(said[3], 3)
+    sent = certified_change(nodes)
+    nodes[0].receive(sent[3], 3)
     check = nodes[0].keeper.next_check()
     assert check is not None
-    found = nodes[0].keeper.checked(check, check.run())
-    assert found.changes_witnesses
-    assert found.certificate is not None
-    assert len(check_certificate(found.certificate.raw, FOUR, ORIGIN).cosignatures) == 4
+    findings = nodes[0].keeper.checked(check, check.run())
+    assert findings.changes_witnesses
+    assert findings.certificate is not None
+    assert len(check_certificate(findings.certificate.raw, FOUR, ORIGIN).cosignatures) == 4
     assert nodes[0].keeper.next_check() is None
 
 
@@ -191,15 +191,15 @@ def test_the_certificate_of_a_change_that_is_signed_anew_is_kept_once(nodes):
         nodes[0].receive(node.sign(1010, again=True), node.number)
     check = nodes[0].keeper.next_check()
     assert check is not None
-    found = nodes[0].keeper.checked(check, check.run())
-    assert found.certificate is not None
-    assert not found.changes_witnesses
+    findings = nodes[0].keeper.checked(check, check.run())
+    assert findings.certificate is not None
+    assert not findings.changes_witnesses
 
 
 def test_a_forged_late_signature_is_checked_once_and_changes_nothing(nodes):
-    said = certified_change(nodes)
+    sent = certified_change(nodes)
     forged = Cosignature(name_of(3), 1000, bytes(64))
-    nodes[0].receive([SignedHead(said[3][-1].checkpoint, forged)], 3)
+    nodes[0].receive([SignedHead(sent[3][-1].checkpoint, forged)], 3)
     check = nodes[0].keeper.next_check()
     assert check is not None
     assert not nodes[0].keeper.checked(check, check.run()).changes_witnesses
@@ -209,9 +209,9 @@ def test_a_forged_late_signature_is_checked_once_and_changes_nothing(nodes):
 def test_a_late_signature_of_any_other_head_is_not_checked(nodes):
     for node in nodes:
         node.execute()
-    said = {node.number: node.sign() for node in nodes}
-    exchange(nodes[:1], {number: said[number] for number in (1, 2)})
-    nodes[0].receive(said[3], 3)
+    sent = {node.number: node.sign() for node in nodes}
+    exchange(nodes[:1], {number: sent[number] for number in (1, 2)})
+    nodes[0].receive(sent[3], 3)
     assert nodes[0].keeper.next_check() is None
 
 

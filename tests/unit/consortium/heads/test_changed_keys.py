@@ -1,4 +1,4 @@
-"""Whoever changes its witness key must go on with the same history; whoever does is never named."""
+"""A witness that changes its key must continue the same history; if so, it is never accused."""
 
 from dataclasses import replace
 
@@ -179,7 +179,7 @@ class ChangingWorld(World):
 
     @property
     def accused(self) -> set[str]:
-        found = set[str]()
+        accused = set[str]()
         for evidence in [each for node in self.honest for each in node.evidence]:
             check_evidence(evidence.encode(), evidence.public_key, ORIGIN)
             witness = self.changed.by_name[evidence.witness]
@@ -187,8 +187,8 @@ class ChangingWorld(World):
                 evidence.public_key,
                 evidence.previous_key,
             )
-            found.add(witness.member)
-        return found
+            accused.add(witness.member)
+        return accused
 
 
 @pytest.mark.parametrize("members", [4, 7])

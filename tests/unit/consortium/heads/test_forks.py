@@ -60,7 +60,7 @@ class Follower:
         self._set = witness_set
         self.node: Honest | None = Honest.start(number, branch, witness_set)
         self.number = number
-        self.said: list[SignedHead] = []
+        self.sent: list[SignedHead] = []
 
     def step(self, action: str) -> None:
         if self.node is None:
@@ -76,9 +76,9 @@ class Follower:
         if action == "go on":
             for _ in range(min(AT_ONCE, HEIGHTS - node.branch.size)):
                 node.execute()
-            self.said += node.sign()
+            self.sent += node.sign()
         elif action == "again":
-            self.said += node.sign(again=True)
+            self.sent += node.sign(again=True)
         else:
             self._restart(node, node.branch.name if action == "restart" else action)
 
@@ -96,8 +96,8 @@ class Follower:
 
 def heads_of_all() -> list[Checkpoint]:
     """Every head that there could be."""
-    found = {Branch(name).head(size) for name in BRANCHES for size in range(1, HEIGHTS + 1)}
-    return sorted(found, key=lambda head: (head.size, head.root))
+    heads = {Branch(name).head(size) for name in BRANCHES for size in range(1, HEIGHTS + 1)}
+    return sorted(heads, key=lambda head: (head.size, head.root))
 
 
 HEADS = heads_of_all()
@@ -118,16 +118,16 @@ def certified(
     sets: Iterable[WitnessSet], followers: Sequence[Follower], liars: Iterable[int]
 ) -> list[Certificate]:
     """Every certificate that can be put together, each under a set that it is valid in."""
-    said = {(each.number, made.checkpoint): made for each in followers for made in each.said}
+    sent = {(each.number, made.checkpoint): made for each in followers for made in each.sent}
     made = []
-    for found in sets:
-        counted = {n for n in range(len(followers) + 9) if name_of(n) in found.by_name}
+    for witness_set in sets:
+        counted = {n for n in range(len(followers) + 9) if name_of(n) in witness_set.by_name}
         for head in HEADS:
-            by = [said[n, head] for n in counted if (n, head) in said]
+            by = [sent[n, head] for n in counted if (n, head) in sent]
             by += [signed(liar, head) for liar in liars if liar in counted]
-            if len(by) >= found.quorum:
-                raw = certify(found, head, [each.cosignature for each in by]).encode()
-                made.append(check_certificate(raw, found, ORIGIN))
+            if len(by) >= witness_set.quorum:
+                raw = certify(witness_set, head, [each.cosignature for each in by]).encode()
+                made.append(check_certificate(raw, witness_set, ORIGIN))
     return made
 
 
@@ -151,8 +151,8 @@ def test_whatever_up_to_f_sign_no_two_certificates_conflict(members: int, data: 
     ]
     for number, action in data.draw(steps):
         followers[number % len(followers)].step(action)
-    found = certified((full, without(full, gone)), followers, liars)
-    for one, other in combinations({each.checkpoint for each in found}, 2):
+    certified_heads = certified((full, without(full, gone)), followers, liars)
+    for one, other in combinations({each.checkpoint for each in certified_heads}, 2):
         assert consistent(one, other)
 
 
@@ -162,7 +162,7 @@ def test_an_honest_node_is_convicted_by_nothing_it_signed(members: int, data: st
     follower = Follower(0, data.draw(st.sampled_from(BRANCHES)), witnesses(*range(members)))
     for _, action in data.draw(steps):
         follower.step(action)
-    assert not convicted(follower.said)
+    assert not convicted(follower.sent)
 
 
 @pytest.mark.parametrize("members", MEMBERS)
@@ -175,10 +175,10 @@ def test_two_certificates_that_conflict_convict_more_than_f_and_nobody_who_signe
     forks = forked(members, liars)
     assert forks, "so many liars can force a fork"
     one, other = data.draw(st.sampled_from(forks))
-    said = [
+    sent = [
         SignedHead(each.checkpoint, made) for each in (one, other) for made in each.cosignatures
     ]
-    named = convicted(said)
+    named = convicted(sent)
     both = {made.name for made in one.cosignatures} & {made.name for made in other.cosignatures}
     assert named == both
     assert named <= {name_of(liar) for liar in range(liars)}
@@ -200,10 +200,10 @@ def forked(members: int, liars: int) -> list[tuple[Certificate, Certificate]]:
     ]
 
 
-def convicted(said: Sequence[SignedHead]) -> set[str]:
+def convicted(sent: Sequence[SignedHead]) -> set[str]:
     """Whom any two of these heads convict; all of it is checked."""
-    found = set()
-    for one, other in combinations(said, 2):
+    names = set()
+    for one, other in combinations(sent, 2):
         name = one.cosignature.name
         if name == other.cosignature.name:
             larger = max(one.checkpoint, other.checkpoint, key=lambda head: head.size)
@@ -213,5 +213,5 @@ def convicted(said: Sequence[SignedHead]) -> set[str]:
             evidence = find_evidence(tree.history, key, Claim(key, one), Claim(key, other))
             if evidence is not None:
                 check_evidence(evidence.encode(), key, ORIGIN)
-                found.add(name)
-    return found
+                names.add(name)
+    return names

@@ -1,4 +1,4 @@
-"""Worlds with liars: what stands, who is named, and who never is."""
+"""Worlds with liars: what is certified, who is accused, and who never is."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Witness keys that are lost and replaced: their members speak on, through every change."""
+"""A member whose witness key is lost and replaced keeps cosigning, through every change."""
 
 from dataclasses import replace
 from itertools import pairwise
@@ -141,10 +141,10 @@ def test_a_late_signature_that_must_be_endorsed_is_not_added_where_others_suffic
     nodes = [Honest.start(number, "a", before) for number in (0, 1, 2, 103)]
     for node in nodes:
         node.execute(after(before, 103))
-    said = {node.number: node.sign() for node in nodes}
-    exchange(nodes[:1], {number: said[number] for number in (1, 2)})
+    sent = {node.number: node.sign() for node in nodes}
+    exchange(nodes[:1], {number: sent[number] for number in (1, 2)})
     assert nodes[0].certified_size == 2
-    nodes[0].receive(said[103], 103)
+    nodes[0].receive(sent[103], 103)
     assert nodes[0].keeper.next_check() is None
 
 
@@ -158,8 +158,8 @@ def test_a_node_that_changed_its_key_speaks_for_its_member_under_the_same_name(m
     for node in nodes:
         node.execute(following)
     by_new_key = replace(signed(102, nodes[0].branch.head(2)).cosignature, name=name_of(2))
-    said = replace(signed(2, nodes[0].branch.head(2)), cosignature=by_new_key)
-    exchange(nodes, {0: nodes[0].sign(), 1: nodes[1].sign(), 2: [said]})
+    sent = replace(signed(2, nodes[0].branch.head(2)), cosignature=by_new_key)
+    exchange(nodes, {0: nodes[0].sign(), 1: nodes[1].sign(), 2: [sent]})
     assert [node.certified_size for node in nodes] == [2, 2]
 
 
@@ -297,6 +297,6 @@ def test_a_key_that_is_convicted_while_its_signature_is_checked_does_not_count()
     assert check is not None
     valid = check.run()
     node.execute(convicted)
-    found = node.keeper.checked(check, valid)
+    findings = node.keeper.checked(check, valid)
     assert valid == (True, True, True)
-    assert found.certificate is None
+    assert findings.certificate is None

@@ -1,4 +1,4 @@
-"""After a start the state machine goes on from what is on the disk, and from nothing else."""
+"""After a start the state machine continues from the data on disk, and from nothing else."""
 
 import pytest
 

@@ -138,13 +138,13 @@ class Honest:
         while (check := self.keeper.next_check()) is not None:
             self.take(self.keeper.checked(check, check.run()))
 
-    def take(self, found: Findings) -> None:
-        if found.certificate is not None:
-            self.certificates.append(found.certificate)
-        if found.contrary is not None:
-            self.contrary.append(found.contrary)
-        self.evidence.extend(found.evidence)
-        self.suspects.extend(found.suspects)
+    def take(self, findings: Findings) -> None:
+        if findings.certificate is not None:
+            self.certificates.append(findings.certificate)
+        if findings.contrary is not None:
+            self.contrary.append(findings.contrary)
+        self.evidence.extend(findings.evidence)
+        self.suspects.extend(findings.suspects)
 
     def ask(self, others: Sequence["Honest"]) -> None:
         """Ask other honest nodes what only their branch can show."""
@@ -153,8 +153,10 @@ class Honest:
             first, second = smaller.size, larger.size
             for other in others:
                 if other.branch.size >= second:
-                    found = self.keeper.answered(question, *other.branch.consistency(first, second))
-                    self.evidence.extend([found] if found else [])
+                    evidence = self.keeper.answered(
+                        question, *other.branch.consistency(first, second)
+                    )
+                    self.evidence.extend([evidence] if evidence else [])
 
 
 class World:
@@ -190,10 +192,10 @@ class World:
                 node.keeper.idle()
                 node.check()
             for node in self.honest:
-                said = [*node.sign(time_s + more, again=True), *node.keeper.suspicions.heads]
+                sent = [*node.sign(time_s + more, again=True), *node.keeper.suspicions.heads]
                 for other in self.honest:
                     if other is not node:
-                        other.receive(said, node.number)
+                        other.receive(sent, node.number)
                         other.check()
             for node in self.honest:
                 node.ask(self.honest)
@@ -238,11 +240,11 @@ class World:
         return liar
 
     def _note_lie(self, liar: int, lie: SignedHead) -> None:
-        said = self._lies[liar]
-        said.append(lie)
+        sent = self._lies[liar]
+        sent.append(lie)
         beyond = {
             name
-            for each in said
+            for each in sent
             if each.checkpoint.size > self.fork
             for name, branch in self._branches.items()
             if branch.head(each.checkpoint.size) == each.checkpoint
@@ -253,13 +255,13 @@ class World:
     @property
     def accused(self) -> set[str]:
         """Whom the evidence names; all of it is checked."""
-        found = set()
+        result = set()
         for node in self.honest:
             for evidence in node.evidence:
                 witness = self.set.by_name[evidence.witness]
                 check_evidence(evidence.encode(), witness.public_key, ORIGIN)
-                found.add(evidence.witness)
-        return found
+                result.add(evidence.witness)
+        return result
 
     @property
     def conflicts(self) -> list[tuple[Certificate, Certificate]]:

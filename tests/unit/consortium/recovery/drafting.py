@@ -34,18 +34,18 @@ def statement(
     certified: StatedHead | None = CERTIFIED,
 ) -> SignedStatement:
     """What the node of a member says, signed by its log key."""
-    found = NodeId(node_id or f"{name}-1")
-    said = Statement(
-        chain_id, epoch, MemberName(name), found, committed, committed, signed, certified
+    own_id = NodeId(node_id or f"{name}-1")
+    content = Statement(
+        chain_id, epoch, MemberName(name), own_id, committed, committed, signed, certified
     )
-    return SignedStatement.parse(build_statement(said, {"log_key": signer(f"{found} log").key}))
+    return SignedStatement.parse(build_statement(content, {"log_key": signer(f"{own_id} log").key}))
 
 
 def fresh(name: str, epoch: int = 1, node_id: str = "", port: int = 0) -> JoinFile:
     """The join file of a member that brings a fresh node into an epoch."""
     port = port or 3000 + 100 * epoch + 2 * "abcdefghij".index(name[0])
-    found = member(name, port)
-    joining = Member(found.name, found.admins, (node(node_id or f"{name}-e{epoch}", port),))
+    record = member(name, port)
+    joining = Member(record.name, record.admins, (node(node_id or f"{name}-e{epoch}", port),))
     return JoinFile.parse(join_with(joining))
 
 
@@ -59,11 +59,11 @@ def recovery(
     brought: Sequence[JoinFile] | None = None,
 ) -> RecoveryFile:
     """An unsigned recovery of a's folder, for which these members bring fresh nodes."""
-    said = (
+    survivors = (
         [statement("a", chain_id=chain_id, epoch=epoch - 1)] if statements is None else statements
     )
     nodes = [fresh(name, epoch) for name in members] if brought is None else brought
-    return draft(chain_id, epoch, fork, said, nodes)
+    return draft(chain_id, epoch, fork, survivors, nodes)
 
 
 def signed(file: RecoveryFile, by: Iterable[str]) -> RecoveryFile:

@@ -99,8 +99,8 @@ def test_a_part_that_is_no_signed_file_is_refused_by_its_own_name():
 def test_no_altered_byte_passes():
     whole, members = signed(FILE, "abc").raw, consortium()
     judge(RecoveryFile.parse(whole), members, CHAIN)
-    for place in range(0, len(whole), 37):
-        changed = whole[:place] + bytes([whole[place] ^ 1]) + whole[place + 1 :]
+    for offset in range(0, len(whole), 37):
+        changed = whole[:offset] + bytes([whole[offset] ^ 1]) + whole[offset + 1 :]
         with pytest.raises(LedgerError):
             judge(RecoveryFile.parse(changed), members, CHAIN)
 
@@ -112,23 +112,23 @@ def test_nobody_signs_twice():
 
 def test_a_statement_is_signed_by_its_node_or_by_its_members_admin():
     members = consortium()
-    found = statement("a")
-    found.check(members.member(found.statement.member))
+    signed = statement("a")
+    signed.check(members.member(signed.statement.member))
     with refused(Code.STATEMENT_INVALID, "had no node"):
-        found.check(members.member(statement("b").statement.member))
+        signed.check(members.member(statement("b").statement.member))
     with refused(Code.STATEMENT_INVALID, "had no node"):
-        found.check(None)
-    body = found.file.body.replace(b'"committed_height": 118', b'"committed_height": 110')
-    raw = replace(found.file, body=body).encode()
+        signed.check(None)
+    body = signed.file.body.replace(b'"committed_height": 118', b'"committed_height": 110')
+    raw = replace(signed.file, body=body).encode()
     with refused(Code.STATEMENT_INVALID, "does not fit"):
-        SignedStatement.parse(raw).check(members.member(found.statement.member))
+        SignedStatement.parse(raw).check(members.member(signed.statement.member))
     with refused(Code.STATEMENT_INVALID, "nobody has signed"):
-        SignedStatement.parse(found.file.body)
+        SignedStatement.parse(signed.file.body)
 
 
 def test_a_statement_that_was_signed_by_somebody_else_spoils_the_recovery():
-    said = statement("b", node_id="b-9")
-    file = signed(recovery(statements=[statement("a"), said]), "abc")
+    foreign = statement("b", node_id="b-9")
+    file = signed(recovery(statements=[statement("a"), foreign]), "abc")
     with refused(Code.STATEMENT_INVALID, "b-9"):
         judge(file, consortium(), CHAIN)
 

@@ -1,4 +1,4 @@
-"""Who may recover: a certificate quorum of the members, with nodes that never were before."""
+"""A recovery needs a certificate quorum of the members, and nodes that are entirely new."""
 
 from dataclasses import replace
 from itertools import combinations

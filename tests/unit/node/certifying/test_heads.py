@@ -1,4 +1,4 @@
-"""What goes on with heads, whatever other nodes do."""
+"""Certifying keeps working, whatever other nodes do."""
 
 import asyncio
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""How heads come to their certificates between nodes, few or many, and what that costs."""
+"""How few or many nodes exchange cosignatures, and how many messages that costs."""
 
 import asyncio
 
@@ -58,11 +58,11 @@ def test_a_leader_that_passes_on_only_old_heads_keeps_no_new_one_from_being_cert
     async def lead() -> None:
         async with network.running():
             network.lost = lambda sender, _: sender == 0
-            for told in range(2, 22):
+            for round_number in range(2, 22):
                 network.execute()
                 size = network.execute()
                 await asyncio.sleep(0.5)
-                old = network.honest[0].branch.head(told)
+                old = network.honest[0].branch.head(round_number)
                 heads = [encode_head(signed(n, old, 1 << 31)) for n in range(1, MANY)]
                 for node in network.nodes[1:]:
                     node.received(node_id(0), CosignatureBatch(cosignatures=heads))

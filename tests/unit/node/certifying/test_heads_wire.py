@@ -1,4 +1,4 @@
-"""Signed heads between nodes: what was sent is read."""
+"""Signed heads are decoded as they were encoded."""
 
 from tests.unit.consortium.heads.world import ORIGIN, Branch, signed
 from twinledger.node.certifying.heads import decode_heads, encode_head

@@ -1,4 +1,4 @@
-"""What a node reads of old changes of the witnesses when it starts: none that are behind."""
+"""A starting node does not load the changes of the witnesses that are certified for good."""
 
 from collections.abc import Iterator
 from pathlib import Path
