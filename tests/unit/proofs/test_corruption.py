@@ -173,13 +173,13 @@ def corrupt(corruption: Callable[[Case, random.Random], bytes | None], count: in
     return verdicts
 
 
-@pytest.mark.parametrize("way", CLASSES, ids=lambda corruption: corruption.__name__)
+@pytest.mark.parametrize("corruption", CLASSES, ids=lambda corruption: corruption.__name__)
 def test_no_corrupted_bundle_verifies(corruption: Callable[[Case, random.Random], bytes | None]):
     print(corruption.__name__, dict(corrupt(corruption, 100)))
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("way", CLASSES, ids=lambda corruption: corruption.__name__)
+@pytest.mark.parametrize("corruption", CLASSES, ids=lambda corruption: corruption.__name__)
 def test_no_corrupted_bundle_of_a_thousand_verifies(
     corruption: Callable[[Case, random.Random], bytes | None],
 ):

@@ -78,7 +78,7 @@ def test_the_same_head_by_another_quorum_changes_nothing():
 
 
 @pytest.mark.parametrize(
-    "told",
+    "answer",
     [
         pytest.param(lambda known, size: head(grown(), size), id="from genesis"),
         pytest.param(lambda known, size: head(grown(), size, since=1), id="from an older head"),
