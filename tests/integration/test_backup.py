@@ -91,7 +91,7 @@ def test_a_backup_of_a_running_node_under_writes_is_a_sound_chain_without_rights
         assert (out / "blocks" / name).read_bytes() == content
     assert restore_backup(out, new, NodeId("other"), reserve_bytes=1 << 20) == last
     report = audit_folder(new)
-    assert report.sound, report.findings.found
+    assert report.sound, report.findings.listed
     assert report.height == last
     names = {path.name for path in out.rglob("*")}
     assert not names & {"head.mark", "log.marker", "boot", "peers.json", "keys", "folder"}

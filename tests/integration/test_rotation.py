@@ -56,7 +56,7 @@ async def new_keys_of_all_members(layout: Layout, ledger: Ledger) -> None:
         done = await asyncio.to_thread(
             rotate_signing, settings, connection, passphrase_of_environment, [WITNESS, LOG]
         )
-        assert done.taken is True
+        assert done.in_use is True
         made = Identity.generate(f"{node.member}/admin")
         await ledger.identities.rotate(
             made.name,
@@ -131,7 +131,7 @@ async def rotate_all_under_load(layout: Layout) -> None:
                     valid_days=730,
                     drop_old=False,
                 )
-                assert done.shown is True
+                assert done.presented is True
                 shown.add(done.certificate)
         written = await writing.end()
         # All members cosign with keys that none of them had before.

@@ -1,8 +1,8 @@
-"""Demonstrations on real input: what the ledger is for, shown with its claims counted.
+"""Demonstrations on real input, which show what the ledger is for and count their own claims.
 
-Each demonstration is a folder with a click command, starts its own local consortium, and ends with
-a table computed from what the nodes serve; it exits 0 only when the table says what must hold. No
-other part imports this one, and nothing here knows more than the SDK and the devnet offer.
+Each demonstration is a folder, starts its own local consortium, and ends with a table computed from
+what the nodes serve. Its command, in ``cli/local``, exits 0 only if all claims hold. The
+demonstrations use only the SDK and the devnet.
 
-Read water first.
+Read ``water`` first.
 """

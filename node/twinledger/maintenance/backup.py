@@ -1,13 +1,14 @@
-"""Backups: the chain of a stopped node put into a backup, and a new node's folder made of one.
+"""Backs up a stopped node's chain, and restores a backup as the data folder of a new node.
 
-What a backup holds proves itself: the chain id is the genesis file's hash, every entry has its
-rolling hash, a snapshot its id. What it never holds is what a node may do: no term, no vote, no
-boot number, no mark of what was signed, no keys. So a folder that is made of it belongs to a new
-node, with a new id, and votes and signs nothing until the members say so.
+A backup can be verified by itself: the chain id is the genesis file's hash, every entry has its
+rolling hash, and a snapshot has its id. It never contains what lets a node vote or sign: no term,
+vote, boot number, head mark or keys. So a restored folder belongs to a new node with a new id,
+which neither votes nor signs until the members admit it.
 """
 
 import shutil
 from collections.abc import Iterator
+from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -32,28 +33,29 @@ _WRITTEN_AT_ONCE: Final = 200
 
 
 def write_backup(folder: Path, backup: Path) -> int:
-    """Back up a stopped node, or add to a backup of it what came since; return the last height.
+    """Backs up a stopped node, or extends an earlier backup; returns the last height.
 
-    A backup that was broken off is gone on with.
+    An interrupted backup is resumed.
 
     Raises:
-        LedgerError: DATA_IN_USE, CONFIG_INVALID, DATA_DAMAGED; BACKUP_INVALID, when what is there
-            is no backup, damaged, of another chain, or of a history that a recovery cut off.
+        LedgerError: DATA_IN_USE, CONFIG_INVALID, DATA_DAMAGED; BACKUP_INVALID if `backup` is not a
+            backup, is damaged, or belongs to another chain or to a history that a recovery cut off.
         StorageFailure: the disk refused.
     """
     target = BackupFolder(backup)
     refuse_within(folder, backup)
-    with opened_copy(folder, _made_parent(backup.resolve())) as (copy, stores):
+    with opened_copy(folder, _create_parent(backup.resolve())) as (copy, stores):
         target.begin(copy.genesis)
-        target.take_certificates(encode_certificates(raw for _, raw in stores.heads.changes()))
+        target.add_certificates(encode_certificates(raw for _, raw in stores.heads.changes()))
         if stores.log.oldest > 1:
             _copy_snapshot(copy.snapshots, target)
-        return target.take_entries(
-            (entry_key(entry.index), encode_entry(entry)) for entry in _newer(stores, target.last)
+        return target.add_entries(
+            (entry_key(entry.index), encode_entry(entry))
+            for entry in _newer_entries(stores, target.last)
         )
 
 
-def _made_parent(backup: Path) -> Path:
+def _create_parent(backup: Path) -> Path:
     try:
         backup.parent.mkdir(parents=True, exist_ok=True)
     except OSError as error:
@@ -61,8 +63,8 @@ def _made_parent(backup: Path) -> Path:
     return backup.parent
 
 
-def _newer(stores: Stores, last: Entry | None) -> Iterator[Entry]:
-    """Yield the committed entries behind the last one of a backup, if that is of this history."""
+def _newer_entries(stores: Stores, last: Entry | None) -> Iterator[Entry]:
+    """Yields the committed entries after a backup's last one, which must be of this history."""
     log, committed = stores.log, stores.committed
     is_known = last is not None and log.oldest - 1 <= last.index <= committed
     if last is not None and is_known and log.hash(last.index) != last.hash:
@@ -78,13 +80,13 @@ def _copy_snapshot(snapshots: SnapshotFolder, target: BackupFolder) -> None:
     newest = snapshots.newest()
     if newest is None:
         raise backup_invalid("the log does not reach back to genesis, and there is no snapshot")
-    target.take_snapshot(newest)
+    target.add_snapshot(newest)
 
 
 def restore_backup(
     backup: Path, path: Path, node_id: NodeId, *, reserve_bytes: int = RESERVE_BYTES
 ) -> int:
-    """Make a new node's data folder of a backup; return the height its log ends at.
+    """Creates a new node's data folder from a backup; returns the last height in its log.
 
     Raises:
         LedgerError: BACKUP_INVALID; CONFIG_INVALID, for a path or an id that is taken.
@@ -104,8 +106,8 @@ def restore_backup(
         )
     DataFolder.create(path, genesis, node_id, reserve_bytes=reserve_bytes)
     try:
-        (path / "head.mark").unlink()  # the right to sign is not made anew
-        _note_certificates(backup, path)
+        (path / "head.mark").unlink()  # a restored node has no right to sign
+        _restore_certificates(backup, path)
         newest = SnapshotFolder(backup / "snapshots").newest()
         if newest is not None:
             begin_with(path, genesis, newest)
@@ -115,8 +117,8 @@ def restore_backup(
         raise
 
 
-def _note_certificates(backup: Path, path: Path) -> None:
-    """Put them into the book; they are checked when the chain that they are of is there."""
+def _restore_certificates(backup: Path, path: Path) -> None:
+    """Stores the backup's certificates; they are checked later, once their chain is executed."""
     try:
         certificates = read_certificates(backup)
     except LedgerError as error:
@@ -135,30 +137,25 @@ def _fill_log(backup: Path, path: Path, reserve_bytes: int) -> int:
         try:
             log = stores.log
             last = log.last_index()
-            before = Position(last, log.term(last), log.hash(last))
-            for entries in _batches(_followers(backup, before)):
+            previous = Position(last, log.term(last), log.hash(last))
+            for entries in batches(_entries_after(backup, previous)):
                 log.write(Persist(1, None, None, entries, entries[-1].index, ()))
             return int(log.last_index())
         finally:
             stores.close()
 
 
-def _followers(backup: Path, before: Position) -> Iterator[Entry]:
-    """Yield the entries behind a place, each held against its rolling hash."""
+def _entries_after(backup: Path, previous: Position) -> Iterator[Entry]:
+    """Yields the entries after a position, each checked against its rolling hash."""
     for entry in BackupFolder(backup).entries():
-        if entry.index <= before.index:
+        if entry.index <= previous.index:
             continue
-        check_follows(before, entry)
-        before = Position(entry.index, entry.term, entry.hash)
+        check_follows(previous, entry)
+        previous = Position(entry.index, entry.term, entry.hash)
         yield entry
 
 
-def _batches(entries: Iterator[Entry]) -> Iterator[tuple[Entry, ...]]:
-    batch = list[Entry]()
-    for entry in entries:
-        batch.append(entry)
-        if len(batch) == _WRITTEN_AT_ONCE:
-            yield tuple(batch)
-            batch.clear()
-    if batch:
-        yield tuple(batch)
+def batches(entries: Iterator[Entry]) -> Iterator[tuple[Entry, ...]]:
+    """Yields the entries in batches of a size for one write to the log."""
+    while batch := tuple(islice(entries, _WRITTEN_AT_ONCE)):
+        yield batch

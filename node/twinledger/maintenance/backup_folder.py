@@ -1,13 +1,12 @@
-"""A backup as it is written, whether its parts come from a stopped node or a running one.
+"""The folder of a backup, whether its parts come from a stopped node or a running one.
 
-    genesis.json       as the chain began
-    certificates       of every change of the witnesses
-    snapshots/...      the newest snapshot, when the log does not reach back to the beginning
-    blocks/INDEX       log entries from an index on, in chunks as a snapshot's are
+    genesis.json       the chain's genesis file
+    certificates       the certificate of every change of the witnesses
+    snapshots/...      the newest snapshot, if the log does not reach back to genesis
+    blocks/INDEX       log entries from an index on, in the chunk format of snapshots
 
-A file is there whole or not at all, and never changes but for `certificates`, which is replaced by
-one with more of them. The blocks hang together by their rolling hashes; only a snapshot bridges a
-gap.
+Every file is written atomically and never changes, except that `certificates` is replaced by a
+longer one. The blocks are linked by their rolling hashes; only a snapshot bridges a gap.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -34,16 +33,16 @@ _DIGITS: Final = 20
 
 
 class BackupFolder:
-    """A backup to begin, or to add to."""
+    """A new or existing backup, to which parts are added."""
 
     def __init__(self, path: Path) -> None:
-        """`path` is made when it begins."""
+        """The folder at `path` is created by `begin`."""
         self.path = path
         self._blocks = path / "blocks"
         self._snapshots = SnapshotFolder(path / "snapshots")
         self._copy: SnapshotFiles | None = None
         self._missing: dict[bytes, int] = {}
-        """The numbers of the chunks that the copy lacks, by their hashes."""
+        """The numbers of the chunks that the snapshot's copy still lacks, by their hashes."""
 
     @property
     def last_index(self) -> int:
@@ -57,7 +56,7 @@ class BackupFolder:
 
     @property
     def last(self) -> Entry | None:
-        """The last entry that is backed up; what lies before it was checked when it was written.
+        """The last entry in the backup; earlier ones were checked when they were written.
 
         Raises:
             LedgerError: BACKUP_INVALID.
@@ -67,44 +66,45 @@ class BackupFolder:
 
     @property
     def snapshot_id(self) -> bytes:
-        """The newest whole snapshot in it; empty when it has none."""
+        """The id of the newest complete snapshot in the backup; empty if there is none."""
         newest = self._snapshots.newest()
         return newest.manifest.id if newest is not None else b""
 
     def begin(self, genesis: bytes) -> None:
-        """Make the folder, or see that it is a backup of the same chain.
+        """Creates the folder, or checks that it is a backup of the same chain.
 
         Raises:
             LedgerError: BACKUP_INVALID.
             StorageFailure: the disk refused.
         """
         try:
-            # The folder of blocks is made first, so every backup has it, and a node's folder not.
+            # `blocks` is created first, so every backup has it; a node's folder does not.
             if self.path.exists() and not self._blocks.is_dir() and any(self.path.iterdir()):
                 raise backup_invalid(f"{self.path} holds something else than a backup")
             self._blocks.mkdir(parents=True, exist_ok=True)
-            known = self.path / "genesis.json"
-            if not known.exists():
-                write_durably(known, genesis)
-            elif chain_id(known.read_bytes()) != chain_id(genesis):
+            genesis_file = self.path / "genesis.json"
+            if not genesis_file.exists():
+                write_durably(genesis_file, genesis)
+            elif chain_id(genesis_file.read_bytes()) != chain_id(genesis):
                 raise backup_invalid(f"{self.path} is of another chain")
         except OSError as error:
             raise os_failure(f"make the folder {self.path}", error) from error
 
-    def take_certificates(self, raw: bytes) -> None:
-        """Keep a file of certificates, besides those that it does not have.
+    def add_certificates(self, raw: bytes) -> None:
+        """Merges a file of certificates with those that the backup already has.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
             StorageFailure: the disk refused.
         """
-        # A node that is behind the backup knows fewer changes than its blocks hold.
-        known = {size_of(each): each for each in read_certificates(self.path)}
-        known |= {size_of(each): each for each in decode_certificates(raw)}
-        write_certificates(self.path, [known[size] for size in sorted(known)])
+        # A node that is behind the backup knows fewer witness changes than the backup's blocks
+        # contain.
+        by_size = {size_of(each): each for each in read_certificates(self.path)}
+        by_size |= {size_of(each): each for each in decode_certificates(raw)}
+        write_certificates(self.path, [by_size[size] for size in sorted(by_size)])
 
     def begin_snapshot(self, manifest: bytes) -> None:
-        """Begin with a snapshot, or go on with it; it shares chunks with those that are there.
+        """Starts or resumes copying a snapshot, reusing the chunks of those already stored.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
@@ -114,8 +114,8 @@ class BackupFolder:
         self._missing = {copy.manifest.chunks[number]: number for number in copy.missing}
         self._adopt_if_whole(copy)
 
-    def take_chunk(self, chunk: bytes) -> None:
-        """Keep a chunk of the snapshot that was begun, unless it is there.
+    def add_chunk(self, chunk: bytes) -> None:
+        """Stores a chunk of the snapshot that is being copied, unless it is already there.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID, BACKUP_INVALID.
@@ -128,8 +128,8 @@ class BackupFolder:
             self._copy.keep(number, chunk)
             self._adopt_if_whole(self._copy)
 
-    def take_snapshot(self, files: SnapshotFiles) -> None:
-        """Keep a copy of a snapshot.
+    def add_snapshot(self, files: SnapshotFiles) -> None:
+        """Stores a copy of a snapshot.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
@@ -138,8 +138,8 @@ class BackupFolder:
         if files.manifest.id != self.snapshot_id:
             self._snapshots.adopt(self._snapshots.copy(files))
 
-    def take_blocks(self, chunk: bytes) -> int:
-        """Keep log entries that follow those that are there; return the last index.
+    def add_blocks(self, chunk: bytes) -> int:
+        """Stores log entries that follow the stored ones; returns the last index.
 
         Raises:
             LedgerError: BACKUP_INVALID, when they do not follow.
@@ -155,15 +155,15 @@ class BackupFolder:
         write_durably(self._blocks / f"{first.index:0{_DIGITS}d}", chunk)
         return int(entries[-1].index)
 
-    def take_entries(self, pairs: Iterable[Pair]) -> int:
-        """Keep log records in chunks; return the last index that is there."""
+    def add_entries(self, pairs: Iterable[Pair]) -> int:
+        """Stores log records in chunks; returns the last index in the backup."""
         last = self.last_index
         for chunk in encode_chunks(pairs):
-            last = self.take_blocks(chunk)
+            last = self.add_blocks(chunk)
         return last
 
     def entries(self) -> Iterator[Entry]:
-        """Yield the log entries, in order.
+        """Yields the log entries in order.
 
         Raises:
             LedgerError: BACKUP_INVALID.
@@ -172,7 +172,7 @@ class BackupFolder:
             yield from _entries(path.read_bytes())
 
     def _files(self) -> list[Path]:
-        """By the index they begin with; not what a write that was broken off has left."""
+        """Returns the block files in index order, without the leftovers of interrupted writes."""
         return sorted(self._blocks.glob("[0-9]" * _DIGITS))
 
     def _adopt_if_whole(self, copy: SnapshotFiles) -> None:
@@ -180,31 +180,31 @@ class BackupFolder:
             self._snapshots.adopt(copy)
 
 
-def check_follows(before: Entry | Position, entry: Entry) -> None:
-    """Hold an entry against the one that stands before it.
+def check_follows(previous: Entry | Position, entry: Entry) -> None:
+    """Checks that an entry directly follows the previous one, by index and rolling hash.
 
     Raises:
         LedgerError: BACKUP_INVALID.
     """
-    expected = entry_hash(before.hash, entry.index, entry.term, entry.kind, entry.payload)
-    if entry.index != before.index + 1 or entry.hash != expected:
-        told = f"the block of height {before.index + 1} is missing, or of another history"
-        raise backup_invalid(told)
+    expected = entry_hash(previous.hash, entry.index, entry.term, entry.kind, entry.payload)
+    if entry.index != previous.index + 1 or entry.hash != expected:
+        detail = f"the block of height {previous.index + 1} is missing, or of another history"
+        raise backup_invalid(detail)
 
 
 def _entries(chunk: bytes) -> Sequence[Entry]:
-    """At least one, each following the one before."""
+    """Decodes a chunk of at least one entry, and checks that the entries are consecutive."""
     try:
         entries = [entry_of(key, record) for key, record in decode_chunk(chunk)]
     except LedgerError as error:
         raise backup_invalid(error.detail) from error
     if not entries:
         raise backup_invalid("a file of its blocks is empty")
-    for before, entry in pairwise(entries):
-        check_follows(before, entry)
+    for previous, entry in pairwise(entries):
+        check_follows(previous, entry)
     return entries
 
 
-def backup_invalid(what: str) -> LedgerError:
-    """The error of a backup that is refused."""
-    return LedgerError(Code.BACKUP_INVALID, what)
+def backup_invalid(detail: str) -> LedgerError:
+    """Returns a BACKUP_INVALID error."""
+    return LedgerError(Code.BACKUP_INVALID, detail)

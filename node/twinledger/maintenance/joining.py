@@ -1,4 +1,4 @@
-"""Makes a member's keys and its join file, for `consortium join init`."""
+"""Creates a new member's keys and its join file, and reads the join files of others."""
 
 import time
 from dataclasses import dataclass
@@ -22,7 +22,7 @@ _DAY_US: Final = 86_400_000_000
 
 @dataclass(frozen=True, slots=True)
 class NewMember:
-    """What a company says of itself when it wants to become a member."""
+    """The names and addresses with which a company applies to become a member."""
 
     member: str
     node_id: str
@@ -32,19 +32,19 @@ class NewMember:
     valid_days: int = CERTIFICATE_VALIDITY_US // _DAY_US
 
     def check(self) -> None:
-        """Refuses, with BAD_REQUEST, what no join file can say, before any key is made."""
+        """Raises BAD_REQUEST for values that no join file can hold; call it before making keys."""
         for name in (self.member, self.node_id, self.admin):
             if not names.is_name(name):
                 raise LedgerError(Code.BAD_REQUEST, f"{name!r} is not 1 to 64 of A-Z a-z 0-9 . _ -")
         if not names.is_node_of(self.node_id, self.member):
-            said = f"{self.node_id!r} is not {self.member}-SUFFIX, the suffix without '-'"
-            raise LedgerError(Code.BAD_REQUEST, said)
+            detail = f"{self.node_id!r} is not {self.member}-SUFFIX, the suffix without '-'"
+            raise LedgerError(Code.BAD_REQUEST, detail)
         for address in (self.peer_address, self.client_address):
             if not names.is_address(address):
                 raise LedgerError(Code.BAD_REQUEST, f"{address!r} is not host:port")
         if self.peer_address == self.client_address:
-            said = f"other nodes and clients reach it at two addresses, not both at {address}"
-            raise LedgerError(Code.BAD_REQUEST, said)
+            detail = f"other nodes and clients reach it at two addresses, not both at {address}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
 
 
 def create_member(
@@ -69,19 +69,19 @@ def create_member(
 def make_join(
     folder: Path, new: NewMember, passphrase: bytes | None, admin: Identity | None = None
 ) -> JoinFile:
-    """Writes the node's keys and join.json, which they and the admin sign.
+    """Writes the node's keys, and join.json signed by those keys and by the admin.
 
-    Without an admin, whose name the member then has, one is made and its key written down too.
+    Without `admin`, a key for the admin that `new` names is created and written too.
 
     Raises:
-        LedgerError: BAD_REQUEST; CONFIG_INVALID when the folder holds a join file or keys.
+        LedgerError: BAD_REQUEST; CONFIG_INVALID if the folder already holds a join file or keys.
     """
     new.check()
     if (folder / JOIN_FILE).exists():
         raise LedgerError(Code.CONFIG_INVALID, f"{folder / JOIN_FILE} exists")
     if any((folder / "keys").glob("*.key")):
-        said = f"{folder} holds keys without a join file: name another folder"
-        raise LedgerError(Code.CONFIG_INVALID, said)
+        detail = f"{folder} holds keys without a join file: name another folder"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
     if admin is None:
         admin = Identity.generate(f"{new.member}/{new.admin}")
         admin.save(folder / f"{new.member}.{new.admin}.key", passphrase)
@@ -95,12 +95,12 @@ def make_join(
 
 
 def read_join_file(path: Path) -> JoinFile:
-    """Read a join file, and refuse one whose node nobody could connect to.
+    """Reads a join file and checks that its node's certificates are usable.
 
-    The ledger takes any bytes for a certificate, so this is where a mistake is noticed in time.
+    The ledger accepts any bytes as a certificate, so only this check catches a mistake in time.
 
     Raises:
-        LedgerError: JOIN_INVALID; BAD_CERTIFICATE.
+        LedgerError: JOIN_INVALID, BAD_CERTIFICATE.
     """
     join = JoinFile.parse(read_file(path, Code.JOIN_INVALID))
     for node in join.member.nodes:

@@ -28,10 +28,10 @@ from twinledger.ledger.keys import SigningKey
 from twinledger.node.configuration import Configuration
 from twinledger.storage.heads.mark import NextSigner
 
-_TAKEN_SECONDS: Final = 60.0
+_IN_USE_SECONDS: Final = 60.0
 _SILENT_SECONDS: Final = 10.0
 
-_SHOWN_SECONDS: Final = 30.0
+_PRESENTED_SECONDS: Final = 30.0
 _POLL_SECONDS: Final = 0.1
 _DAY_US: Final = 86_400_000_000
 
@@ -55,21 +55,21 @@ class Connection(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Rotation:
-    """What was done.
+    """The result of rotating or renewing a transport certificate.
 
     Attributes:
-        certificate: The newest certificate of the record now, DER.
+        certificate: The newest certificate in the node's record, DER.
         height: The block that recorded it.
-        shown: Whether the running node shows it; None when the node does not run.
+        presented: Whether the running node presents it; None if the node is not running.
     """
 
     certificate: bytes
     height: int
-    shown: bool | None
+    presented: bool | None
 
 
 def owner(settings: Configuration) -> str:
-    """Whose node it is, member/node id, as its key files say.
+    """Returns the node's name, member/node id, as its key files have it.
 
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
@@ -85,34 +85,37 @@ def rotate(
     valid_days: int,
     drop_old: bool,
 ) -> Rotation:
-    """Makes a new key, records its certificate beside the newest old one, and waits for the node.
+    """Creates a transport key, records its certificate, and waits until the node presents it.
 
-    With `drop_old` none of the old certificates counts any more: for a key that may have leaked.
+    The newest old certificate stays valid too. With `drop_old`, for a key that may have leaked,
+    none of the old ones does.
 
     Raises:
-        LedgerError: what keeps the record from being changed; then no key was changed either.
-            Or what keeps `drop_old` from being confirmed; then the old keys are deleted.
+        LedgerError: if the record could not be changed; then no key was changed either. Or if
+            `drop_old` could not be confirmed; then the old keys are already deleted.
     """
     folder, node_id = settings.keys.folder, settings.node.id
     passphrase = _current_passphrase(folder, ask)
     record = _record_of(connection, node_id)
-    before = [each.der for each in record.certificates]
+    previous = [each.der for each in record.certificates]
     held = public_transports(folder)
     certificate = add_transport(folder, owner(settings), passphrase)
-    changes = _changes(node_id, before, certificate, _until(valid_days), drop_old=drop_old)
+    changes = _changes(
+        node_id, previous, certificate, _valid_until_us(valid_days), drop_old=drop_old
+    )
     height = _submit(connection, changes, folder, held)
-    kept = [certificate] if drop_old else [*before[-1:], certificate]
-    # At once: a node that has not heard of the block yet would sign its votes with a dropped key.
-    forget_transports(folder, kept)
-    _note(connection, node_id, kept, height)
-    shown = _await_shown(settings, certificate)
+    valid = [certificate] if drop_old else [*previous[-1:], certificate]
+    # Delete at once: a node that lacks the block would sign its votes with a dropped key.
+    forget_transports(folder, valid)
+    _update_profile(connection, node_id, valid, height)
+    presented = _await_presented(settings, certificate)
     if drop_old:
         _check_dropped(_record_of(connection, node_id), certificate)
-    return Rotation(certificate, height, shown)
+    return Rotation(certificate, height, presented)
 
 
 def _check_dropped(record: Node, certificate: bytes) -> None:
-    """A receipt is one node's word, and that node may be the one that has the leaked key."""
+    """Checks the record itself: the receipt came from one node, which may hold the leaked key."""
     if [each.der for each in record.certificates] != [certificate]:
         detail = (
             f"an old certificate of {record.node_id} still counts, in spite of the receipt; "
@@ -122,39 +125,41 @@ def _check_dropped(record: Node, certificate: bytes) -> None:
 
 
 def renew(settings: Configuration, connection: Connection, *, valid_days: int) -> Rotation:
-    """Lets the newest certificate count for longer; no key is changed.
+    """Extends the validity of the newest certificate; no key changes.
 
     Raises:
-        LedgerError: what keeps the record from being changed.
+        LedgerError: the record could not be changed.
     """
     record = _record_of(connection, settings.node.id)
     certificate = record.certificates[-1].der
-    change = update_node(settings.node.id, add_certificate=(certificate, _until(valid_days)))
+    change = update_node(
+        settings.node.id, add_certificate=(certificate, _valid_until_us(valid_days))
+    )
     height = connection.run(lambda ledger: _send(ledger, [change]))
-    return Rotation(certificate, height, shown=None)
+    return Rotation(certificate, height, presented=None)
 
 
-def _until(valid_days: int) -> int:
+def _valid_until_us(valid_days: int) -> int:
     return time.time_ns() // 1000 + valid_days * _DAY_US
 
 
 def _current_passphrase(folder: Path, ask: AskPassphrase) -> bytes | None:
-    """The passphrase that a node's keys are sealed with; None when they are not.
+    """Returns the passphrase that seals a node's keys, or None if they are not sealed.
 
     Raises:
-        LedgerError: KEY_LOCKED when it is none, or another.
+        LedgerError: KEY_LOCKED if the passphrase is missing or wrong.
     """
     file = transport_files(folder)[0]
     if read_public(file, Purpose.TRANSPORT).seal is None:
         return None
     passphrase = ask(file)
-    # A second passphrase would keep the node from opening one of the two.
+    # Verify it: the node cannot open keys that are sealed with different passphrases.
     read_key(file, Purpose.TRANSPORT, lambda _: passphrase)
     return passphrase
 
 
 def _record_of(connection: Connection, node_id: str) -> Node:
-    """A node's record as the ledger has it, or NO_SUCH_NODE."""
+    """Returns a node's record on the ledger, or raises NO_SUCH_NODE."""
 
     async def work(ledger: Ledger) -> Node:
         now = await ledger.consortium(allow_uncertified=True)
@@ -167,15 +172,15 @@ def _record_of(connection: Connection, node_id: str) -> Node:
 
 
 def _changes(
-    node_id: str, before: Sequence[bytes], certificate: bytes, until_us: int, *, drop_old: bool
+    node_id: str, previous: Sequence[bytes], certificate: bytes, until_us: int, *, drop_old: bool
 ) -> list[Operation]:
-    gone = [sha256(der).digest() for der in (before if drop_old else before[:-1])]
+    removed = [sha256(der).digest() for der in (previous if drop_old else previous[:-1])]
     first = update_node(
         node_id,
         add_certificate=(certificate, until_us),
-        remove_certificate=gone[0] if gone else None,
+        remove_certificate=removed[0] if removed else None,
     )
-    return [first, *(update_node(node_id, remove_certificate=each) for each in gone[1:])]
+    return [first, *(update_node(node_id, remove_certificate=each) for each in removed[1:])]
 
 
 def _submit(
@@ -184,33 +189,35 @@ def _submit(
     try:
         return connection.run(lambda ledger: _send(ledger, changes))
     except OutcomeUnknown:
-        raise  # the record may name the new key by now, or later
+        raise  # the record may name the new key already, or later
     except LedgerError:
         forget_transports(folder, held)
         raise
 
 
 async def _send(ledger: Ledger, changes: list[Operation]) -> int:
-    """Submits changes as one transaction; returns its block."""
+    """Submits the changes as one transaction and returns its height."""
     return (await ledger.submit(*changes)).height
 
 
-def _note(connection: Connection, node_id: str, kept: Sequence[bytes], height: int) -> None:
-    """Keep the file up to date that this command went by: the next one may find only this node."""
+def _update_profile(
+    connection: Connection, node_id: str, valid: Sequence[bytes], height: int
+) -> None:
+    """Records the certificates in the profile, since the next command may reach only this node."""
     if (path := connection.profile_file) is not None:
-        # Read again: the client that submitted may have followed the ledger in it.
-        Profile.load(path).with_certificates(node_id, kept, height).save(path)
+        # Read the file again: the client that submitted may have updated it from the ledger.
+        Profile.load(path).with_certificates(node_id, valid, height).save(path)
 
 
-def _await_shown(settings: Configuration, certificate: bytes) -> bool | None:
+def _await_presented(settings: Configuration, certificate: bytes) -> bool | None:
     if settings.transport.insecure:
         return None
-    deadline = time.monotonic() + _SHOWN_SECONDS
+    deadline = time.monotonic() + _PRESENTED_SECONDS
     while True:
-        seen = probe(settings.listen.client, [certificate], None)
-        if not seen.answered:
+        handshake = probe(settings.listen.client, [certificate], None)
+        if not handshake.answered:
             return None
-        if seen.certificate == certificate:
+        if handshake.certificate == certificate:
             return True
         if time.monotonic() > deadline:
             return False
@@ -219,86 +226,94 @@ def _await_shown(settings: Configuration, certificate: bytes) -> bool | None:
 
 @dataclass(frozen=True, slots=True)
 class SigningRotation:
-    """What was done.
+    """The result of rotating a witness key, a log key or both.
 
     Attributes:
         keys: The new public keys, 32 bytes each, by WITNESS and LOG.
         height: The block that recorded them.
-        taken: Whether the running node signs with the new witness key; None when it does not run,
-            or keeps its witness key.
+        in_use: Whether the running node signs with the new witness key; None if the node is not
+            running or its witness key was not rotated.
     """
 
     keys: dict[str, bytes]
     height: int
-    taken: bool | None
+    in_use: bool | None
 
 
 def rotate_signing(
     settings: Configuration, connection: Connection, ask: AskPassphrase, names: Sequence[str]
 ) -> SigningRotation:
-    """Makes new keys, records them, and waits until the running node has taken them into use.
+    """Creates new signing keys, records them, and waits until the running node uses them.
 
     Args:
-        settings: The node's.
+        settings: The node's settings.
         connection: Signs as an admin of the node's member.
         ask: Gets the passphrase if the node's keys are sealed.
         names: WITNESS, LOG or both.
 
     Raises:
-        LedgerError: what keeps the record from being changed; then no key was changed either.
+        LedgerError: the record could not be changed; then no key was changed either.
     """
     folder = settings.keys.folder
-    right = NextSigner(settings.node.data_dir / "head.next")
+    next_signer = NextSigner(settings.node.data_dir / "head.next")
     if not settings.node.data_dir.is_dir():
         raise LedgerError(Code.CONFIG_INVALID, f"{settings.node.data_dir} holds no data")
     record = _record_of(connection, settings.node.id)
     passphrase = _current_passphrase(folder, ask)
-    made = {name: add_signing_key(folder, name, owner(settings), passphrase) for name in names}
-    if WITNESS in made:
-        right.allow(made[WITNESS].public_key)
-    before = {WITNESS: record.witness_key, LOG: record.log_key}
+    new_keys = {name: add_signing_key(folder, name, owner(settings), passphrase) for name in names}
+    if WITNESS in new_keys:
+        next_signer.allow(new_keys[WITNESS].public_key)
+    previous = {WITNESS: record.witness_key, LOG: record.log_key}
     try:
-        height = connection.run_up_to_date(lambda ledger: _record(ledger, settings.node.id, made))
+        height = connection.run_up_to_date(
+            lambda ledger: _submit_signing_keys(ledger, settings.node.id, new_keys)
+        )
     except OutcomeUnknown:
-        raise  # the record may name the new keys by now, or later
+        raise  # the record may name the new keys already, or later
     except LedgerError:
-        for name in made:
-            forget_signing_keys(folder, name, [before[name]])
-        right.path.unlink(missing_ok=True)
+        for name in new_keys:
+            forget_signing_keys(folder, name, [previous[name]])
+        next_signer.path.unlink(missing_ok=True)
         raise
-    taken = _await_taken(settings, right) if WITNESS in made else None
-    keys = {name: key.public_key for name, key in made.items()}
+    in_use = _await_in_use(settings, next_signer) if WITNESS in new_keys else None
+    keys = {name: key.public_key for name, key in new_keys.items()}
     for name, key in keys.items():
-        # The old one is used until the node has taken the new one.
-        kept = [key] if taken and name == WITNESS else [before[name], key]
-        forget_signing_keys(folder, name, kept)
-    return SigningRotation(keys, height, taken)
+        # The node uses the old key until it has switched to the new one.
+        needed = [key] if in_use and name == WITNESS else [previous[name], key]
+        forget_signing_keys(folder, name, needed)
+    return SigningRotation(keys, height, in_use)
 
 
-async def _record(ledger: Ledger, node_id: str, made: Mapping[str, SigningKey]) -> int:
+async def _submit_signing_keys(
+    ledger: Ledger, node_id: str, new_keys: Mapping[str, SigningKey]
+) -> int:
     changes = dict[str, Any]()
-    if witness := made.get(WITNESS):
+    if witness := new_keys.get(WITNESS):
         changes["endorsement"] = await ledger.endorse(node_id, witness.public_key)
         changes["witness_key"] = witness.public_key
         changes["witness_key_proof"] = prove_key(witness, node_id)
-    if log := made.get(LOG):
+    if log := new_keys.get(LOG):
         changes["log_key"] = log.public_key
         changes["log_key_proof"] = prove_key(log, node_id)
     return await _send(ledger, [update_node(node_id, **changes)])
 
 
-def _await_taken(settings: Configuration, right: NextSigner) -> bool | None:
-    """The node uses the right of its new key up when it opens its folder with that key.
+def _await_in_use(settings: Configuration, next_signer: NextSigner) -> bool | None:
+    """Waits until the node has switched to its new witness key, which consumes `head.next`.
 
-    It answers nobody while it does, so one that is silent for a moment may well be running.
+    The node reopens its folder for that and answers nobody meanwhile, so a short silence does not
+    mean that it is down. Returns None after a long silence, and False at the timeout.
     """
-    deadline = time.monotonic() + _TAKEN_SECONDS
-    shown = public_transports(settings.keys.folder)
-    heard_at = time.monotonic()
-    while right.path.exists():
-        if settings.transport.insecure or probe(settings.listen.client, shown, None).answered:
-            heard_at = time.monotonic()
-        if time.monotonic() - heard_at > _SILENT_SECONDS:
+    deadline = time.monotonic() + _IN_USE_SECONDS
+    certificates = public_transports(settings.keys.folder)
+    answered_at = time.monotonic()
+    while next_signer.path.exists():
+        if (
+            settings.transport.insecure
+            or probe(settings.listen.client, certificates, None).answered
+        ):
+            answered_at = time.monotonic()
+        if time.monotonic() - answered_at > _SILENT_SECONDS:
             return None
         if time.monotonic() > deadline:
             return False

@@ -1,4 +1,4 @@
-"""Takes the backup of a running node, part by part as it sends them."""
+"""Backs up a running node, storing the parts as the node streams them."""
 
 import asyncio
 from collections.abc import Sequence
@@ -17,42 +17,42 @@ from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 _PART_S: Final = 60.0
-"""How long one part may take to come."""
+"""The timeout for each part."""
 
 
 def back_up_running(name: str, trusted: Profile, identity: Identity | None, out: Path) -> int:
-    """Back up a running node, or add to a backup what came since; return the last height.
+    """Backs up a running node, or extends an earlier backup; returns the last height.
 
     Raises:
-        LedgerError: NO_SUCH_NODE, CONFIG_INVALID, CONNECTION_LOST; BACKUP_INVALID, when what came
-            is no backup of the profile's chain; what the node answers.
+        LedgerError: NO_SUCH_NODE, CONFIG_INVALID, CONNECTION_LOST; BACKUP_INVALID if the parts are
+            not a backup of the profile's chain; any error that the node returns.
         StorageFailure: the disk refused.
     """
-    ways = ways_to(name, endpoints_of(trusted))
-    return asyncio.run(_fetch(ways, identity, trusted.chain_id, BackupFolder(out)))
+    endpoints = ways_to(name, endpoints_of(trusted))
+    return asyncio.run(_fetch(endpoints, identity, trusted.chain_id, BackupFolder(out)))
 
 
 async def _fetch(
-    ways: Sequence[Endpoint], identity: Identity | None, chain_id: bytes, out: BackupFolder
+    endpoints: Sequence[Endpoint], identity: Identity | None, chain_id: bytes, out: BackupFolder
 ) -> int:
-    nodes = Nodes(ways, ReadTokens(identity, chain_id))
+    nodes = Nodes(endpoints, ReadTokens(identity, chain_id))
     try:
-        taking = Taking(out, chain_id)
-        await _take_all(nodes.current, taking)
-        if taking.height is None:
+        receiver = BackupReceiver(out, chain_id)
+        await _receive_all(nodes.current, receiver)
+        if receiver.height is None:
             raise LedgerError(Code.CONNECTION_LOST, f"{nodes.current.address} ended it early")
         # A node that is behind the backup adds nothing to it.
-        return max(taking.height, out.last_index)
+        return max(receiver.height, out.last_index)
     finally:
         await nodes.close()
 
 
-async def _take_all(node: Node, taking: "Taking") -> None:
-    call = node.operator.Backup(taking.request)
+async def _receive_all(node: Node, receiver: "BackupReceiver") -> None:
+    call = node.operator.Backup(receiver.request)
     try:
         parts = aiter(call)
         while (part := await asyncio.wait_for(anext(parts, None), _PART_S)) is not None:
-            taking.take(part)
+            receiver.store(part)
     except grpc.aio.AioRpcError as error:
         raise from_rpc(error, node.address) from error
     except TimeoutError as error:
@@ -61,22 +61,22 @@ async def _take_all(node: Node, taking: "Taking") -> None:
         call.cancel()
 
 
-class Taking:
-    """Takes the parts of one backup.
+class BackupReceiver:
+    """Receives the parts of one backup and stores them.
 
     Attributes:
-        request: Asks for what the backup does not have yet.
-        height: Up to which height it goes, once all parts came.
+        request: The request for the parts that the backup does not have yet.
+        height: The last height that the node sent; None until all parts have arrived.
     """
 
     def __init__(self, out: BackupFolder, chain_id: bytes) -> None:
-        """Of a chain, into a backup."""
+        """Parts must belong to `chain_id`, and are stored in `out`."""
         self.request = BackupRequest(after_height=out.last_index, snapshot_id=out.snapshot_id)
         self.height: int | None = None
         self._out, self._chain_id = out, chain_id
 
-    def take(self, part: BackupResponse) -> None:
-        """Keep a part.
+    def store(self, part: BackupResponse) -> None:
+        """Stores one part.
 
         Raises:
             LedgerError: BACKUP_INVALID, SNAPSHOT_INVALID.
@@ -88,13 +88,13 @@ class Taking:
                     raise backup_invalid("the node's genesis file is of another chain")
                 self._out.begin(part.genesis)
             case "certificates":
-                self._out.take_certificates(part.certificates)
+                self._out.add_certificates(part.certificates)
             case "manifest":
                 self._out.begin_snapshot(part.manifest)
             case "chunk":
-                self._out.take_chunk(part.chunk)
+                self._out.add_chunk(part.chunk)
             case "blocks":
-                self._out.take_blocks(part.blocks)
+                self._out.add_blocks(part.blocks)
             case "height":
                 self.height = part.height
             case _:

@@ -1,4 +1,4 @@
-"""Makes a node's folder for `node init`."""
+"""Creates a node's folder, and finds a node's endpoints from its folder."""
 
 import json
 from collections.abc import Sequence
@@ -43,19 +43,19 @@ def make_node_folder(
     listen: tuple[str | None, str | None],
     join: Path | None = None,
 ) -> Path:
-    """Writes node.toml, genesis.json and an empty data folder; returns the first one's path.
+    """Writes node.toml, genesis.json and an empty data folder; returns the path of node.toml.
 
     `join` is the join file of a node that the genesis file does not name.
 
     Raises:
-        LedgerError: CONFIG_INVALID when the folder holds a node or no keys, NO_SUCH_NODE,
+        LedgerError: CONFIG_INVALID if the folder already holds a node or has no keys; NO_SUCH_NODE,
             KEY_MISMATCH; GENESIS_NOT_SIGNED and the other codes of genesis files.
     """
     config = new_config(folder)
     raw = read_file(genesis, Code.GENESIS_INVALID)
-    found = Genesis.parse(raw)
-    found.require_signed()
-    record = _record(_joining(join), node_id) if join else _founding(found, node_id)
+    parsed = Genesis.parse(raw)
+    parsed.require_signed()
+    record = _record(_joining_nodes(join), node_id) if join else _founding_record(parsed, node_id)
     check_public_keys(folder / "keys", record)
     line = f"join = {json.dumps(str(join.resolve()))}\n" if join else ""
     text = config_text(record, listen, line)
@@ -68,7 +68,7 @@ def make_node_folder(
 
 
 def new_config(folder: Path) -> Path:
-    """The settings file of a node that is about to be made.
+    """Returns the path for a new node's settings file.
 
     Raises:
         LedgerError: CONFIG_INVALID, when the folder holds a node.
@@ -80,7 +80,7 @@ def new_config(folder: Path) -> Path:
 
 
 def config_text(record: Node, listen: tuple[str | None, str | None], line: str) -> str:
-    """The text of a settings file, with one line that says how the node begins."""
+    """Returns the text of node.toml; `line` names the node's join or recovery file, if any."""
     client, peer = listen
     return _CONFIG.format(
         id=json.dumps(record.node_id),
@@ -91,7 +91,7 @@ def config_text(record: Node, listen: tuple[str | None, str | None], line: str) 
 
 
 def own_endpoints(config: Path) -> list[Endpoint]:
-    """The ways to the node of a settings file, by the certificates in its own folder.
+    """Returns the endpoints of a settings file's node, one for each certificate in its folder.
 
     Raises:
         LedgerError: CONFIG_INVALID, KEY_EXPOSED.
@@ -100,25 +100,25 @@ def own_endpoints(config: Path) -> list[Endpoint]:
     address, node_id = settings.listen.client, settings.node.id
     if settings.transport.insecure:
         return [Endpoint(address, None, node_id)]
-    return [Endpoint(address, shown, node_id) for shown in public_transports(settings.keys.folder)]
+    return [Endpoint(address, der, node_id) for der in public_transports(settings.keys.folder)]
 
 
-def _joining(path: Path) -> Nodes:
+def _joining_nodes(path: Path) -> Nodes:
     member = JoinFile.parse(read_file(path, Code.JOIN_INVALID)).member
     return [(member.name, node) for node in member.nodes]
 
 
-def _founding(found: Genesis, node_id: str) -> Node:
+def _founding_record(genesis: Genesis, node_id: str) -> Node:
     try:
-        return _record(found.nodes, node_id)
+        return _record(genesis.nodes, node_id)
     except LedgerError as error:
-        said = f"{error.detail}; a newcomer names its join file besides: --join"
-        raise LedgerError(error.code, said) from error
+        detail = f"{error.detail}; a newcomer names its join file besides: --join"
+        raise LedgerError(error.code, detail) from error
 
 
 def _record(nodes: Nodes, node_id: str) -> Node:
     for _, node in nodes:
         if node.node_id == node_id:
             return node
-    known = ", ".join(node.node_id for _, node in nodes)
-    raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the file names {known}")
+    listed = ", ".join(node.node_id for _, node in nodes)
+    raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the file names {listed}")

@@ -14,24 +14,24 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import LedgerError
 
 _ANSWER_S: Final = 3.0
-"""What another node has to answer: the one that does harm may never."""
+"""The timeout for each other node; a hostile one may never answer."""
 
 
 async def ask_status(
-    ways: Sequence[Endpoint], identity: Identity | None, seconds: float
+    endpoints: Sequence[Endpoint], identity: Identity | None, seconds: float
 ) -> NodeStatus:
-    """Ask one node, of which these are the endpoints, how it is.
+    """Returns the status of the one node that has these endpoints.
 
     Raises:
-        LedgerError: what it answers; CONNECTION_LOST when it does not.
+        LedgerError: the node's error; CONNECTION_LOST if it does not answer.
     """
     tokens = ReadTokens(identity)
-    nodes = Nodes(ways, tokens)
+    nodes = Nodes(endpoints, tokens)
 
-    async def attempt(asked: Node, seconds: float) -> NodeStatus:
+    async def attempt(node: Node, seconds: float) -> NodeStatus:
         if not tokens.chain_id:
-            tokens.learn_chain((await ask_consortium(asked, seconds)).chain_id)
-        return await read_status(asked, seconds)
+            tokens.learn_chain((await ask_consortium(node, seconds)).chain_id)
+        return await read_status(node, seconds)
 
     try:
         return await Attempts(nodes, Deadline(seconds)).run(attempt)
@@ -42,18 +42,18 @@ async def ask_status(
 async def shut_out_by_others(
     name: str, trusted: Profile, identity: Identity | None
 ) -> dict[str, Sequence[str] | None]:
-    """Return whom each other node of the profile shuts out; None of one that does not answer."""
+    """Returns the members that each other node shuts out; None for a node that does not answer."""
     endpoints = defaultdict[str, list[Endpoint]](list)
     for each in endpoints_of(trusted):
         if name not in (each.node_id, each.address):
             endpoints[each.node_id].append(each)
 
-    async def ask(ways: Sequence[Endpoint]) -> Sequence[str] | None:
+    async def ask(of_node: Sequence[Endpoint]) -> Sequence[str] | None:
         try:
-            status = await ask_status(ways, identity, _ANSWER_S)
+            status = await ask_status(of_node, identity, _ANSWER_S)
         except LedgerError:
             return None
-        return [name for name in status.shut_out if names.is_name(name)]  # it may be any text
+        return [name for name in status.shut_out if names.is_name(name)]  # untrusted text
 
     answers = await asyncio.gather(*map(ask, endpoints.values()))
     return dict(zip(endpoints, answers, strict=True))

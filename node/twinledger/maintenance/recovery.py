@@ -1,9 +1,9 @@
-"""A survivor's stopped folder, and the folder of a fresh node that is made of it.
+"""Reads a surviving node's stopped folder, and creates a fresh node's folder from it.
 
-The survivor's own folder is never written to: everything is read from a working copy. What a fresh
-folder gets is the log up to the fork, and then the block that opens the epoch; it gets no vote, no
-mark and no memory, for its node is another one. A fresh node without a survivor's folder gets an
-empty log, and the rest from its peers.
+The survivor's folder is never written to; everything is read from a working copy. The fresh folder
+gets the log up to the fork, followed by the block that opens the new epoch. It belongs to another
+node, so it gets no vote, no head mark and no memory of peers. A fresh node without a survivor's
+folder starts with an empty log and catches up from its peers.
 """
 
 import json
@@ -11,7 +11,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -53,6 +52,7 @@ from twinledger.ledger.header import header_hash
 from twinledger.ledger.heads.checkpoint import head_of, origin_of
 from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import MemberName
+from twinledger.maintenance.backup import batches
 from twinledger.maintenance.joining import JOIN_FILE
 from twinledger.maintenance.node_folder import config_text, new_config
 from twinledger.maintenance.recovery_files import check_complete
@@ -72,12 +72,11 @@ from twinledger.storage.snapshots.switch import begin_with
 RECOVERY_FILE = "recovery.json"
 
 _PAGE_BYTES: Final = 4 << 20
-_WRITTEN_AT_ONCE: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
 class Survivor:
-    """A working copy of a stopped node's folder, open; its chain is as far as its log allows."""
+    """An open working copy of a stopped node's folder, with all committed blocks executed."""
 
     folder: DataFolder
     stores: Stores
@@ -88,12 +87,12 @@ class Survivor:
         return self.consortium_at(self.stores.chain.applied_height or 0)
 
     def consortium_at(self, height: int) -> Consortium:
-        """The consortium exactly after a block."""
+        """Returns the consortium as it was after the block at `height`."""
         return Consortium.decode(self.stores.chain.consortium_at(height))
 
     @property
     def certificate(self) -> bytes | None:
-        """The newest certificate that it has, when it is of the newest epoch."""
+        """The survivor's newest certificate, or None unless it belongs to the newest epoch."""
         newest = self.stores.heads.newest
         if newest is None or head_of(newest).origin != self._origin:
             return None
@@ -104,14 +103,14 @@ class Survivor:
         return origin_of(self.folder.chain_id, self.consortium.epoch)
 
     def statement(self) -> Statement:
-        """What it says of itself.
+        """Returns the survivor's statement: the end of its log and its newest heads.
 
         Raises:
             LedgerError: RECOVERY_OTHER_HISTORY, when the ledger has no such node.
         """
         log, mark = self.stores.log, self.stores.head_mark
         signed = mark.mark if mark is not None else None
-        of_this = signed is not None and signed.size > 0 and signed.origin == self._origin
+        in_epoch = signed is not None and signed.size > 0 and signed.origin == self._origin
         certificate = self.certificate
         newest = None if certificate is None else head_of(certificate)
         return Statement(
@@ -121,15 +120,17 @@ class Survivor:
             node_id=self.folder.node_id,
             log_height=log.last_index(),
             committed_height=_committed(self.stores),
-            signed=StatedHead(signed.size, signed.root) if signed is not None and of_this else None,
+            signed=StatedHead(signed.size, signed.root)
+            if signed is not None and in_epoch
+            else None,
             certified=None if newest is None else StatedHead(newest.size, newest.root),
         )
 
     def fork(self) -> Fork:
-        """Where a recovery goes on that rests on this survivor, with the proof of it.
+        """Returns the fork of a recovery based on this survivor: its certified head, with proof.
 
         Raises:
-            LedgerError: NOT_CERTIFIED, when it has no certificate; what a proof is refused with.
+            LedgerError: NOT_CERTIFIED if it has no certificate; any error of building the proof.
         """
         certificate = self.certificate
         if certificate is None:
@@ -143,7 +144,7 @@ class Survivor:
             return Fork(head.height, reader.header(head.height).hash(), head.root, proof)
 
     def check_unused(self, joins: Iterable[JoinFile]) -> None:
-        """Refuses fresh nodes with an id or a key that is dead: no node would take the recovery.
+        """Checks that no fresh node reuses an id or a key; every node would refuse the recovery.
 
         Raises:
             LedgerError: NODE_ID_USED, KEY_USED.
@@ -153,10 +154,10 @@ class Survivor:
                 check_new_node(self.stores.chain, node)
 
     def configuration_at(self, height: int) -> Configuration:
-        """Who orders after a block: the newest configuration at or below it."""
-        found = self.stores.log.configuration_at(Index(height))
-        if found is not None:
-            return found
+        """Returns the Raft configuration after a block: the newest at or below its height."""
+        logged = self.stores.log.configuration_at(Index(height))
+        if logged is not None:
+            return logged
         newest = self.folder.snapshots.newest()
         if newest is not None and newest.manifest.height < self.stores.log.oldest:
             return Configuration.decode(newest.manifest.configuration)
@@ -173,7 +174,7 @@ class Survivor:
 
 @contextmanager
 def survivor(data: Path, scratch: Path | None = None) -> Iterator[Survivor]:
-    """Open a working copy of a stopped node's folder; it is removed afterwards.
+    """Opens a working copy of a stopped node's folder, and removes it afterwards.
 
     Raises:
         LedgerError: DATA_IN_USE, CONFIG_INVALID, DATA_DAMAGED.
@@ -185,7 +186,7 @@ def survivor(data: Path, scratch: Path | None = None) -> Iterator[Survivor]:
 
 
 def _execute_committed(folder: DataFolder, stores: Stores) -> None:
-    """Bring the chain, which a power cut may have left behind, to where the log is committed."""
+    """Executes the committed entries that the chain lacks, for example after a power cut."""
     chain, applied = stores.chain, stores.chain.applied_height
     if applied is None:
         return
@@ -197,7 +198,7 @@ def _execute_committed(folder: DataFolder, stores: Stores) -> None:
 
 
 def _committed(stores: Stores) -> int:
-    """The newest height known to be committed: what was certified is, too."""
+    """Returns the newest height known to be committed; a certified height is committed too."""
     newest = stores.heads.newest
     certified = head_of(newest).height if newest is not None else 0
     return max(stores.committed, min(certified, stores.log.last_index()))
@@ -219,22 +220,22 @@ def begin_folder(
     *,
     reserve_bytes: int = RESERVE_BYTES,
 ) -> int:
-    """Make the data folder of a fresh node; return the height that its log ends at.
+    """Creates the data folder of a fresh node; returns the last height in its log.
 
     Args:
-        path: The folder, which is absent or empty.
+        path: The folder, which must be absent or empty.
         genesis: The genesis file.
         node_id: The fresh node.
         recovery: A complete recovery that names it.
-        old: A survivor; None begins with an empty log.
-        reserve_bytes: Room kept back for a full disk.
+        old: A survivor; with None the log is empty.
+        reserve_bytes: Disk space reserved for when the disk is full.
 
     Raises:
-        LedgerError: CONFIG_INVALID; what the recovery is refused with; RECOVERY_OTHER_HISTORY,
-            when the survivor holds another history than the one that goes on.
+        LedgerError: CONFIG_INVALID; the reason why the recovery is invalid; RECOVERY_OTHER_HISTORY
+            if the survivor's history is not the one that the recovery continues.
         StorageFailure: the disk refused.
     """
-    entries = iter(()) if old is None else _beginning(old, recovery)
+    entries = iter(()) if old is None else _inherited_entries(old, recovery)
     DataFolder.create(path, genesis, node_id, reserve_bytes=reserve_bytes)
     if old is not None and old.stores.log.oldest > 1:
         begin_with(path, genesis, _snapshot(old))
@@ -242,16 +243,16 @@ def begin_folder(
         stores = folder.open_stores()
         try:
             log, last = stores.log, stores.log.last_index()
-            before = Position(last, log.term(last), log.hash(last))
-            for batch in _batches(followers(before, (e for e in entries if e.index > last))):
+            previous = Position(last, log.term(last), log.hash(last))
+            for batch in batches(followers(previous, (e for e in entries if e.index > last))):
                 _write(stores, batch)
             return int(stores.log.last_index())
         finally:
             stores.close()
 
 
-def _beginning(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]:
-    """The entries of a survivor up to the fork, and when it has that, the one that opens."""
+def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]:
+    """Returns the survivor's entries up to the fork and, if it has the fork, the opening one."""
     fork, log = recovery.fork.height, old.stores.log
     applied = old.stores.chain.applied_height or 0
     if old.folder.chain_id != recovery.chain_id:
@@ -285,13 +286,8 @@ def _opening(old: Survivor, fork: int, configuration: Configuration) -> Entry:
     return make_entry(log.hash(index), Index(fork + 1), term, kind, configuration.encode())
 
 
-def _batches(entries: Iterator[Entry]) -> Iterator[tuple[Entry, ...]]:
-    while batch := tuple(islice(entries, _WRITTEN_AT_ONCE)):
-        yield batch
-
-
 def _write(stores: Stores, entries: tuple[Entry, ...]) -> None:
-    """Everything here is committed: by the old quorum, or by the members' signatures."""
+    """Writes entries as committed, which they are by the old quorum or the members' signatures."""
     newest = entries[-1]
     hard_state = HardState(newest.term, None)
     stores.log.write(Persist(1, hard_state, None, entries, newest.index, ()))
@@ -306,11 +302,11 @@ def _snapshot(old: Survivor) -> SnapshotFiles:
 
 
 def make_statement(config: Path, admin: Identity | None, ask: AskPassphrase) -> SignedStatement:
-    """What a survivor says of itself, signed by its log key or by an admin.
+    """Returns a survivor's statement, signed by its log key or by an admin.
 
     Raises:
-        LedgerError: CONFIG_INVALID, DATA_IN_USE, DATA_DAMAGED; STATEMENT_INVALID, when the key
-            does not speak for the node; what is wrong with a key file.
+        LedgerError: CONFIG_INVALID, DATA_IN_USE, DATA_DAMAGED; STATEMENT_INVALID if the key may not
+            sign for the node; the errors of key files.
     """
     settings = load(config)
     signers: dict[str, MessageSigner]
@@ -318,51 +314,51 @@ def make_statement(config: Path, admin: Identity | None, ask: AskPassphrase) -> 
         signers = {LOG_LINE: newest_log_key(settings.keys.folder, ask)}
     else:
         signers = {admin.name: admin.key}
-    with survivor(settings.node.data_dir) as found:
-        said = found.statement()
-        made = SignedStatement.parse(build_statement(said, signers))
-        made.check(found.consortium.member(said.member))
-    return made
+    with survivor(settings.node.data_dir) as old:
+        statement = old.statement()
+        signed = SignedStatement.parse(build_statement(statement, signers))
+        signed.check(old.consortium.member(statement.member))
+    return signed
 
 
 def make_draft(
     config: Path, statements: Sequence[SignedStatement], joins: Sequence[JoinFile]
 ) -> RecoveryFile:
-    """The unsigned recovery that goes on from a survivor's newest certified head.
+    """Returns the unsigned recovery that continues from a survivor's newest certified head.
 
     Raises:
-        LedgerError: CONFIG_INVALID, DATA_IN_USE, DATA_DAMAGED; NOT_CERTIFIED; what the recovery is
-            refused with.
+        LedgerError: CONFIG_INVALID, DATA_IN_USE, DATA_DAMAGED, NOT_CERTIFIED; the reason why the
+            recovery is invalid.
     """
-    with survivor(load(config).node.data_dir) as found:
-        found.check_unused(joins)
-        fork = found.fork()
-        epoch, chain_id = found.consortium_at(fork.height).epoch + 1, found.folder.chain_id
-    made = draft(chain_id, epoch, fork, statements, joins)
-    judge_content(made, at_fork(made).consortium, chain_id)
-    return made
+    with survivor(load(config).node.data_dir) as old:
+        old.check_unused(joins)
+        fork = old.fork()
+        epoch, chain_id = old.consortium_at(fork.height).epoch + 1, old.folder.chain_id
+    recovery = draft(chain_id, epoch, fork, statements, joins)
+    judge_content(recovery, at_fork(recovery).consortium, chain_id)
+    return recovery
 
 
 def check_unused(recovery: RecoveryFile, data: Path) -> None:
-    """Refuses, by a survivor's data folder, fresh nodes with an id or a key that is dead.
+    """Checks against a survivor's data folder that no fresh node reuses an id or a key.
 
-    The file itself cannot show it, and whoever was last to add a join file may have lied.
+    The recovery file alone cannot prove this, and the last member to add a join file may have lied.
 
     Raises:
         LedgerError: CONFIG_INVALID, DATA_IN_USE, DATA_DAMAGED; NODE_ID_USED, KEY_USED.
     """
-    with survivor(data) as found:
-        found.check_unused(recovery.members)
+    with survivor(data) as old:
+        old.check_unused(recovery.members)
 
 
 @dataclass(frozen=True, slots=True)
-class MadeFolder:
+class FreshNode:
     """A fresh node, ready to run."""
 
     config: Path
     node_id: NodeId
     height: int
-    """The height that its log ends at."""
+    """The last height in its log."""
 
 
 def make_folder(
@@ -371,19 +367,19 @@ def make_folder(
     genesis: Path,
     data: Path | None,
     listen: tuple[str | None, str | None],
-) -> MadeFolder:
+) -> FreshNode:
     """Writes node.toml, genesis.json, recovery.json and the data folder of a fresh node.
 
     Args:
         recovery: A complete recovery.
         folder: Holds the fresh node's keys and its join file, as `consortium join init` made them.
         genesis: The genesis file.
-        data: A survivor's data folder, if there is one here.
-        listen: Where to listen for clients and for peers, when not at the recorded addresses.
+        data: A survivor's data folder, if one is available.
+        listen: The client and peer addresses to listen on; None for the recorded ones.
 
     Raises:
-        LedgerError: CONFIG_INVALID; KEY_MISMATCH; GENESIS_MISMATCH; what the recovery is refused
-            with.
+        LedgerError: CONFIG_INVALID, KEY_MISMATCH, GENESIS_MISMATCH; the reason why the recovery is
+            invalid.
     """
     config = new_config(folder)
     check_complete(recovery)
@@ -402,7 +398,7 @@ def make_folder(
     write_new_file(folder / RECOVERY_FILE, recovery.raw)
     line = f"recovery = {json.dumps(RECOVERY_FILE)}\n"
     write_new_file(config, config_text(record, listen, line).encode())
-    return MadeFolder(config, record.node_id, height)
+    return FreshNode(config, record.node_id, height)
 
 
 def _record(recovery: RecoveryFile, join: JoinFile) -> Node:

@@ -14,13 +14,13 @@ from twinledger.consortium.governance.plan import Plan
 from twinledger.ledger.errors import Code, LedgerError
 
 _ANSWER_SECONDS: Final = 10.0
-"""A node that is up may be away for a moment."""
+"""How long to wait for enough nodes; a running node may be unreachable for a moment."""
 _STATUS_SECONDS: Final = 2.0
 _POLL_SECONDS: Final = 0.2
 
 
 async def answering_nodes(ledger: Ledger) -> frozenset[NodeId]:
-    """The nodes that are up, as one of them sees it."""
+    """Returns the nodes that are up, as seen by the connected node."""
     return _answering(await ledger.status())
 
 
@@ -32,9 +32,9 @@ def _answering(status: NodeStatus) -> frozenset[NodeId]:
 async def check_removal(ledger: Ledger, planned: Plan) -> None:
     """Refuses a removal that too few nodes could certify now.
 
-    Any other change is certified once lost nodes are replaced. But nobody can replace the node of a
-    member that is gone, so nothing might ever be certified again. A node that stays is asked, the
-    own member's if it answers: another could say that nobody does, or that all do.
+    Any other change is certified once lost nodes are replaced. But the node of a removed member
+    cannot be replaced, so nothing might ever be certified again. One of the remaining nodes is
+    asked, preferably the caller's own, because another could lie about which nodes answer.
 
     Raises:
         LedgerError: QUORUM_IMPOSSIBLE.
@@ -42,12 +42,12 @@ async def check_removal(ledger: Ledger, planned: Plan) -> None:
     if not isinstance(planned.change, RemoveMember):
         return
     deadline = time.monotonic() + _ANSWER_SECONDS
-    node, began = await _who_stays(ledger, planned)
+    node, initial = await _remaining_node(ledger, planned)
     while True:
         status = await node.status()
         able, needed = planned.certifying(_answering(status))
         certified = status.certified_height or 0
-        if able >= needed and certified >= began.applied_height:
+        if able >= needed and certified >= initial.applied_height:
             return
         if time.monotonic() > deadline:
             detail = f"{needed} other nodes must certify the removal, and {able} answer now"
@@ -61,8 +61,8 @@ async def check_removal(ledger: Ledger, planned: Plan) -> None:
         await asyncio.sleep(_POLL_SECONDS)
 
 
-async def _who_stays(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, NodeStatus]:
-    """The first node that answers of those that stay, the own member's before others; its state."""
+async def _remaining_node(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, NodeStatus]:
+    """Returns the first remaining node that answers, the caller's own first, and its status."""
     own = ledger.identity.member if ledger.identity else ""
     for _, record in sorted(planned.after.nodes, key=lambda each: each[0] != own):
         with suppress(LedgerError):

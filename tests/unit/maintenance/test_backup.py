@@ -48,7 +48,7 @@ def test_what_is_restored_is_the_same_chain_and_no_right_to_vote_or_sign(
     assert write_backup(data, tmp_path / "backup") == 60
     path = restored(tmp_path / "backup", tmp_path / "new")
     report = audit_folder(path)
-    assert report.sound, report.findings.found
+    assert report.sound, report.findings.listed
     assert (report.node_id, report.height) == (NEW, 60)
     with DataFolder.open(path) as folder:
         stores = folder.open_stores()
@@ -103,7 +103,7 @@ def test_a_node_without_its_oldest_blocks_is_backed_up_with_its_snapshot(tmp_pat
     folder = pruned(tmp_path / "data")
     assert write_backup(folder, tmp_path / "backup") == 140
     report = audit_folder(restored(tmp_path / "backup", tmp_path / "new"))
-    assert report.sound, report.findings.found
+    assert report.sound, report.findings.listed
     assert (report.start, report.height) == (100, 100), "what follows is executed at its start"
 
 

@@ -33,16 +33,16 @@ def test_a_node_that_is_silent_while_it_takes_its_key_has_taken_it(settings, rig
         return SimpleNamespace(answered=False)
 
     monkeypatch.setattr(rotation, "probe", silent)
-    assert rotation._await_taken(settings, right) is True
+    assert rotation._await_in_use(settings, right) is True
 
 
 def test_a_node_that_stays_silent_does_not_run(settings, right, monkeypatch):
     monkeypatch.setattr(rotation, "_SILENT_SECONDS", 0.01)
     monkeypatch.setattr(rotation, "probe", lambda *_: SimpleNamespace(answered=False))
-    assert rotation._await_taken(settings, right) is None
+    assert rotation._await_in_use(settings, right) is None
 
 
 def test_a_node_that_answers_and_keeps_its_old_key_has_not_taken_it(settings, right, monkeypatch):
-    monkeypatch.setattr(rotation, "_TAKEN_SECONDS", 0.01)
+    monkeypatch.setattr(rotation, "_IN_USE_SECONDS", 0.01)
     monkeypatch.setattr(rotation, "probe", lambda *_: SimpleNamespace(answered=True))
-    assert rotation._await_taken(settings, right) is False
+    assert rotation._await_in_use(settings, right) is False

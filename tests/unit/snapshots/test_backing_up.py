@@ -15,7 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.backup import restore_backup, write_backup
 from twinledger.maintenance.backup_folder import BackupFolder
-from twinledger.maintenance.live_backup import Taking
+from twinledger.maintenance.live_backup import BackupReceiver
 from twinledger.node.snapshots.backup import MAX_BACKUPS, BackupSender
 from twinledger.storage.snapshots.format import CHUNK_BYTES
 from twinledger.storage.snapshots.set_certificates import read_certificates
@@ -36,11 +36,11 @@ def sent(source: BackupSender, request: BackupRequest) -> list[BackupResponse]:
 
 def taken(chain: Chain, out: Path) -> int:
     folder = BackupFolder(out)
-    taking = Taking(folder, chain.genesis.chain_id)
-    for part in sent(backing_up(chain), taking.request):
-        taking.take(part)
-    assert taking.height is not None
-    return taking.height
+    receiver = BackupReceiver(folder, chain.genesis.chain_id)
+    for part in sent(backing_up(chain), receiver.request):
+        receiver.store(part)
+    assert receiver.height is not None
+    return receiver.height
 
 
 def files_of(path: Path) -> dict[str, bytes]:
@@ -78,7 +78,7 @@ def test_a_node_without_its_oldest_blocks_sends_its_snapshot_once(tmp_path: Path
     chain = Chain.open(pruned(tmp_path / "data"))
     out = tmp_path / "backup"
     assert taken(chain, out) == 140
-    request = Taking(BackupFolder(out), chain.genesis.chain_id).request
+    request = BackupReceiver(BackupFolder(out), chain.genesis.chain_id).request
     chain.grow(3)
     kinds = [part.WhichOneof("part") for part in sent(backing_up(chain), request)]
     assert kinds == ["genesis", "certificates", "blocks", "height"]
@@ -86,7 +86,7 @@ def test_a_node_without_its_oldest_blocks_sends_its_snapshot_once(tmp_path: Path
     chain.close()
     restore_backup(out, tmp_path / "new", NodeId("other"), reserve_bytes=1 << 20)
     report = audit_folder(tmp_path / "new")
-    assert report.sound, report.findings.found
+    assert report.sound, report.findings.listed
 
 
 def test_of_a_newer_snapshot_only_the_chunks_that_the_backup_lacks_are_sent(
@@ -95,7 +95,7 @@ def test_of_a_newer_snapshot_only_the_chunks_that_the_backup_lacks_are_sent(
     chain = Chain.open(pruned(tmp_path / "data"))
     out = tmp_path / "backup"
     taken(chain, out)
-    request = Taking(BackupFolder(out), chain.genesis.chain_id).request
+    request = BackupReceiver(BackupFolder(out), chain.genesis.chain_id).request
     chain.grow(3)
     newer = snapshot_of(chain)
     chunks = [part.chunk for part in sent(backing_up(chain), request) if part.HasField("chunk")]
@@ -180,21 +180,21 @@ def test_a_backup_of_another_chain_or_with_a_gap_is_refused(tmp_path: Path) -> N
     chain.grow(5)
     parts = sent(backing_up(chain), BackupRequest())
     chain.close()
-    stranger = Taking(BackupFolder(tmp_path / "a"), bytes(32))
+    stranger = BackupReceiver(BackupFolder(tmp_path / "a"), bytes(32))
     with refused("of another chain"):
-        stranger.take(parts[0])
-    taking = Taking(BackupFolder(tmp_path / "b"), chain.genesis.chain_id)
+        stranger.store(parts[0])
+    receiver = BackupReceiver(BackupFolder(tmp_path / "b"), chain.genesis.chain_id)
     for part in parts:
-        taking.take(part)
+        receiver.store(part)
     blocks = next(part for part in parts if part.WhichOneof("part") == "blocks")
     with refused("is there already"):
-        taking.take(blocks)
+        receiver.store(blocks)
     with refused("without its manifest"):
-        taking.take(BackupResponse(chunk=b"x"))
+        receiver.store(BackupResponse(chunk=b"x"))
     with refused("no known kind"):
-        taking.take(BackupResponse())
+        receiver.store(BackupResponse())
     with refused(""):
-        taking.take(BackupResponse(blocks=blocks.blocks[:-1]))
+        receiver.store(BackupResponse(blocks=blocks.blocks[:-1]))
 
 
 def refused(what: str) -> Any:

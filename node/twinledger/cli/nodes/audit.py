@@ -71,8 +71,8 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
     if as_json:
         print_json([_exercise_json(exercise) for exercise in exercises])
     else:
-        print_table(("DAMAGED", "HOW", "FOUND BY", "CODE", "TOLD"), map(_row, exercises))
-    missed = [exercise for exercise in exercises if not exercise.as_it_must_be]
+        print_table(("DAMAGED", "HOW", "FOUND BY", "CODE", "MESSAGE"), map(_row, exercises))
+    missed = [exercise for exercise in exercises if not exercise.passed]
     ctx.exit(EX_DATAERR if missed else 0)
 
 
@@ -108,9 +108,9 @@ def _print_report(report: "Report") -> None:
     if first is None or first.height is None:
         click.echo("No block is wrong, but what lies beside them is:")
     else:
-        click.echo(f"The first wrong height is {first.height}: {first.record} {first.told}.")
-    for finding in report.findings.found[:_SHOWN]:
-        click.echo(f"  {finding.record} {finding.told} [{finding.where}]")
+        click.echo(f"The first wrong height is {first.height}: {first.record} {first.problem}.")
+    for finding in report.findings.listed[:_SHOWN]:
+        click.echo(f"  {finding.record} {finding.problem} [{finding.location}]")
     if report.findings.count > _SHOWN:
         click.echo(f"  and {report.findings.count - _SHOWN} more")
 
@@ -128,7 +128,7 @@ def _report_json(report: "Report") -> dict[str, Any]:
         "blocks_per_second": round(report.blocks_per_second, 1),
         "wrong": report.findings.count,
         "first_wrong_height": first.height if first else None,
-        "findings": [_finding_json(finding) for finding in report.findings.found],
+        "findings": [_finding_json(finding) for finding in report.findings.listed],
         "notes": list(report.notes),
     }
 
@@ -138,7 +138,7 @@ def _finding_json(finding: "Finding") -> dict[str, Any]:
         "height": finding.height,
         "store": finding.store,
         "record": finding.record,
-        "told": finding.told,
+        "told": finding.problem,
         "key": None if finding.key is None else finding.key.hex(),
         "first_byte": finding.first,
         "end_byte": finding.end,
@@ -148,17 +148,17 @@ def _finding_json(finding: "Finding") -> dict[str, Any]:
 def _row(exercise: "Exercise") -> tuple[str, ...]:
     damage = exercise.damage
     found_by = exercise.found_by or ("nothing" if damage.advice else "NOTHING")
-    told = exercise.told if len(exercise.told) <= 100 else exercise.told[:97] + "..."  # noqa: PLR2004
-    return (damage.what, damage.change, found_by, exercise.code or "-", told)
+    told = exercise.message if len(exercise.message) <= 100 else exercise.message[:97] + "..."  # noqa: PLR2004
+    return (damage.target, damage.change, found_by, exercise.code or "-", told)
 
 
 def _exercise_json(exercise: "Exercise") -> dict[str, Any]:
     return {
-        "damaged": exercise.damage.what,
+        "damaged": exercise.damage.target,
         "how": exercise.damage.change,
         "found_by": exercise.found_by or None,
         "code": exercise.code or None,
-        "told": exercise.told,
+        "told": exercise.message,
         "height": exercise.height,
         "advice": exercise.damage.advice or None,
     }

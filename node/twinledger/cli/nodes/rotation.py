@@ -84,14 +84,14 @@ def rotate_key(
                 "node_id": settings.node.id,
                 "certificate": fingerprint(done.certificate),
                 "height": done.height,
-                "shown": done.shown,
+                "shown": done.presented,
             }
         )
         return
     click.echo(f"Recorded certificate {fingerprint(done.certificate)} in block {done.height}.")
-    if done.shown is False:
+    if done.presented is False:
         click.echo("The node does not show it yet; its log says why.")
-    elif done.shown is None and not renew and not settings.transport.insecure:
+    elif done.presented is None and not renew and not settings.transport.insecure:
         click.echo("The node does not answer; it takes the new key into use when it runs again.")
 
 
@@ -103,11 +103,11 @@ def _print_signing_keys(done: "SigningRotation", node_id: str, as_json: bool) ->
                 "node_id": node_id,
                 "keys": keys,
                 "height": done.height,
-                "taken": done.taken,
+                "taken": done.in_use,
             }
         )
         return
     for name, key in done.keys.items():
         click.echo(f"Recorded {name} {key.hex()} in block {done.height}.")
-    if done.taken is False:
+    if done.in_use is False:
         click.echo("The node does not use it yet; its log says why.")

@@ -1,7 +1,7 @@
-"""Blocks as a node serves them, checked and reduced to what is counted.
+"""Checks the blocks that a node serves, and reduces them to the parts that are counted.
 
-A node's answer is not believed: every header must name its parent's hash, and the transactions and
-receipts it serves must be those that the header commits to.
+The node is not trusted: every header must name its parent's hash, and the transactions and receipts
+must be those that the header commits to.
 """
 
 from collections.abc import AsyncIterable, AsyncIterator
@@ -29,7 +29,7 @@ async def read_chain(blocks: AsyncIterable[Block], chain_id: bytes) -> AsyncIter
 
 
 def read_block(block: Block, parent_hash: bytes) -> BlockContents:
-    """Checks one block and tells what is counted of it.
+    """Checks one block and returns the parts that are counted.
 
     Args:
         block: The block as served.
@@ -60,8 +60,8 @@ def _check(block: Block, parent_hash: bytes) -> None:
 
 
 def _id_of(raw: bytes) -> bytes:
-    """The id of a transaction from its own bytes, not from what the receipt says it is."""
-    found = body_of(raw)
-    if found is None:
+    """Returns a transaction's id, computed from its bytes and not taken from its receipt."""
+    decoded = body_of(raw)
+    if decoded is None:
         raise ChainBroken("bytes that are no transaction have a receipt that says COMMITTED")
-    return found[0]
+    return decoded[0]

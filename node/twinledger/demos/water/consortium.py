@@ -1,4 +1,4 @@
-"""Brings the water network onto the ledger: who takes part, what there is, what feeds what."""
+"""Puts the water network on the ledger: the identities, the twins and their relationships."""
 
 from collections.abc import Mapping, Sequence
 
@@ -14,7 +14,7 @@ Keys = Mapping[str, Identity]
 
 
 def make_keys(layout: Layout, gateways: Sequence[Gateway]) -> Keys:
-    """Makes a key for everybody who takes part, and keeps it with the devnet's own."""
+    """Creates a key for every participant and stores it with the devnet's keys."""
     keys = {name: Identity.generate(name) for name in roles(gateways)}
     for name, identity in keys.items():
         identity.save(layout.key_file(name))
@@ -24,7 +24,7 @@ def make_keys(layout: Layout, gateways: Sequence[Gateway]) -> Keys:
 async def admit(
     ledger: Ledger, layout: Layout, keys: Keys, gateways: Sequence[Gateway]
 ) -> list[TransactionReceipt]:
-    """Each member's admin admits the member's own identities, in one transaction a member."""
+    """Admits each member's identities in one transaction, signed by that member's admin."""
     receipts = []
     for member in layout.members:
         admissions = [
@@ -40,7 +40,7 @@ async def admit(
 async def write_network(
     ledger: Ledger, keys: Keys, network: Network, gateways: Sequence[Gateway]
 ) -> list[TransactionReceipt]:
-    """Each member's operator creates the member's twins, then relates them."""
+    """Creates and then relates each member's twins, signed by that member's operator."""
     created = await _submit_each(ledger, keys, creations(network, gateways))
     return created + await _submit_each(ledger, keys, relations(network, gateways))
 

@@ -1,7 +1,7 @@
 """Sends the day's readings to the ledger, as the gateways of a real network would.
 
-A gateway sends its next reading once the last one stands in a block, so every twin's history is in
-time order whatever is lost and sent again on the way; the gateways together keep the stream full.
+A gateway sends its next reading only when the previous one is in a block, so every twin's history
+is in time order even if readings are lost and resent. Together the gateways keep the stream full.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ from twinledger.client import Identity, Ledger, SignedTransaction, TransactionRe
 from twinledger.demos.water.scenario import Reading
 
 WINDOW = 256
-"""Transactions in flight at most."""
+"""The maximum number of transactions in flight."""
 
 TIMEOUT_SECONDS = 120.0
 """How long one reading is tried: longer than any election, and within its signature's lifetime."""
@@ -20,7 +20,7 @@ TIMEOUT_SECONDS = 120.0
 
 @dataclass(frozen=True, slots=True)
 class Delivered:
-    """A reading that stands in a block."""
+    """A reading that is in a block."""
 
     reading: Reading
     receipt: TransactionReceipt
@@ -33,7 +33,7 @@ class Delivery:
         """`keys` holds every gateway's identity by its full name."""
         self._ledger = ledger
         self._keys = keys
-        self._under_way: dict[bytes, Reading] = {}
+        self._in_flight: dict[bytes, Reading] = {}
         self._free: dict[str, asyncio.Event] = {}
 
     async def run(self, readings: AsyncIterable[Reading]) -> AsyncIterator[Delivered]:
@@ -46,7 +46,7 @@ class Delivery:
             self._signed_in_turn(readings), window=WINDOW, timeout_seconds=TIMEOUT_SECONDS
         )
         async for outcome in outcomes:
-            reading = self._under_way.pop(outcome.transaction.id)
+            reading = self._in_flight.pop(outcome.transaction.id)
             self._turn(reading).set()
             yield Delivered(reading, outcome.receipt)
 
@@ -59,11 +59,11 @@ class Delivery:
             turn.clear()
             author = self._keys[reading.gateway.identity]
             transaction = self._ledger.sign(*reading.operations, authors=[author])
-            self._under_way[transaction.id] = reading
+            self._in_flight[transaction.id] = reading
             yield transaction
 
     def _turn(self, reading: Reading) -> asyncio.Event:
-        """Set while the reading's gateway has nothing under way."""
+        """Returns the event that is set while the reading's gateway has nothing in flight."""
         name = reading.gateway.name
         if name not in self._free:
             self._free[name] = asyncio.Event()

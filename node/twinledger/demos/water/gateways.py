@@ -1,4 +1,4 @@
-"""Who reports what: the members, and the gateways that sign what neighbouring sensors read."""
+"""The members, and the gateways that sign the readings of neighbouring sensors."""
 
 from dataclasses import dataclass
 
@@ -16,12 +16,12 @@ ELEMENTS_PER_GATEWAY = {UTILITY: 4, MAINTENANCE: 1}
 
 @dataclass(frozen=True, slots=True)
 class Gateway:
-    """A box in the field: an identity of one member that signs what its sensors read.
+    """A field device: an identity of one member that signs the readings of its sensors.
 
     Attributes:
         name: Its name, also the id of its own twin.
-        member: Whose device it is: the owner of the elements it reads.
-        elements: What it reads.
+        member: The member that owns it and the elements that it reads.
+        elements: The elements that it reads.
     """
 
     name: str
@@ -35,12 +35,12 @@ class Gateway:
 
 
 def owner_of(element: Element) -> str:
-    """The member that owns an element: pumps are the maintenance firm's, the rest the utility's."""
+    """Returns an element's owner: the maintenance firm for pumps, the utility for the rest."""
     return MAINTENANCE if element.kind is Kind.PUMP else UTILITY
 
 
 def assign_gateways(network: Network) -> tuple[Gateway, ...]:
-    """One gateway for about four neighbouring elements of one member, every element in one."""
+    """Assigns every element to one gateway, about four neighbours of one member to each."""
     groups: list[tuple[str, tuple[Element, ...]]] = []
     walk = _walk(network)
     for member, size in ELEMENTS_PER_GATEWAY.items():
@@ -53,7 +53,7 @@ def assign_gateways(network: Network) -> tuple[Gateway, ...]:
 
 
 def _walk(network: Network) -> list[Element]:
-    """All elements along a depth-first walk: what follows one another there lies close together."""
+    """Returns all elements in depth-first order, so that consecutive ones are close together."""
     neighbours: dict[Element, list[Element]] = {element: [] for element in network.elements}
     for source, target in network.feeds():
         neighbours[source].append(target)

@@ -1,8 +1,7 @@
-"""Net3 and its day: the network that ships with wntr, and what EPANET says happens in it.
+"""Loads Net3, the example network that ships with wntr, and simulates one day with EPANET.
 
-The only file that touches wntr. EPANET is the hydraulic solver that water utilities use; wntr
-brings it and the example network. What wntr and the libraries it imports have to say to developers
-is kept from the user, and only that.
+This is the only file that uses wntr. EPANET is the hydraulic solver that water utilities use; wntr
+includes it. Only the developer warnings of wntr and its libraries are hidden from the user.
 """
 
 import contextlib
@@ -17,7 +16,7 @@ from typing import Any
 from twinledger.demos.water.network import Day, Element, Kind, Link, Network
 
 if find_spec("wntr") is None:
-    # Said when the demonstration is asked for, not in the middle of it.
+    # Fail when the demonstration is started, not in the middle of it.
     raise ModuleNotFoundError("No module named 'wntr'", name="wntr")
 
 STEP_SECONDS = 900
@@ -27,23 +26,23 @@ _DECIMALS = 6
 
 
 @contextlib.contextmanager
-def _developers_notices_kept_back() -> Iterator[None]:
-    """Keeps back warnings raised in wntr's code, and matplotlib's word on its first font cache."""
+def _developer_warnings_hidden() -> Iterator[None]:
+    """Hides warnings from wntr's code, and matplotlib's notice about building its font cache."""
     fonts = logging.getLogger("matplotlib.font_manager")
-    before = fonts.level
+    previous = fonts.level
     fonts.setLevel(logging.ERROR)
     try:
         with warnings.catch_warnings():
             warnings.filterwarnings("ignore", module=r"wntr(\.|$)")
             yield
     finally:
-        fonts.setLevel(before)
+        fonts.setLevel(previous)
 
 
 def simulate_net3() -> tuple[Network, Day]:
     """Loads Net3 and runs EPANET over one day at 15-minute steps: 97 steps of 216 readings."""
-    with _developers_notices_kept_back():
-        # Here and not above, because wntr takes seconds to import and warns while it does.
+    with _developer_warnings_hidden():
+        # Imported here because wntr takes seconds to import and warns meanwhile.
         import wntr  # noqa: PLC0415
 
         path = wntr.library.ModelLibrary().get_filepath("Net3")
@@ -59,7 +58,7 @@ def simulate_net3() -> tuple[Network, Day]:
 
 
 def _turn_flows_forward(model: Any, results: Any) -> None:
-    """Lets every link lead where its water mostly goes; the file's direction is the drawer's."""
+    """Points every link in its main flow direction; the file's direction is arbitrary."""
     flows = results.link["flowrate"]
     for name, link in model.links():
         if flows[name].mean() < 0:
@@ -88,23 +87,23 @@ _FIXED = {
     Kind.PIPE: {"length_m": "length", "diameter_m": "diameter", "roughness": "roughness"},
     Kind.PUMP: {"speed": "base_speed"},
 }
-"""What is fixed about an element: our property and wntr's attribute, by kind."""
+"""The static properties of each kind of element: our name and wntr's attribute."""
 
 
-def _element(found: Any) -> Element:
-    kind = Kind(found.node_type if hasattr(found, "node_type") else found.link_type)
-    fixed = ((ours, _rounded(getattr(found, theirs))) for ours, theirs in _FIXED[kind].items())
-    return Element(kind, found.name, tuple(fixed))
+def _element(component: Any) -> Element:
+    kind = Kind(component.node_type if hasattr(component, "node_type") else component.link_type)
+    fixed = ((ours, _rounded(getattr(component, theirs))) for ours, theirs in _FIXED[kind].items())
+    return Element(kind, component.name, tuple(fixed))
 
 
 _RESULT = {
     Kind.JUNCTION: ("node", "pressure", 1),
     Kind.TANK: ("node", "pressure", 1),  # EPANET's pressure of a tank is its water level
-    Kind.RESERVOIR: ("node", "demand", -1),  # a reservoir's demand is negative: it gives
+    Kind.RESERVOIR: ("node", "demand", -1),  # a reservoir's demand is negative: it supplies
     Kind.PIPE: ("link", "flowrate", 1),
     Kind.PUMP: ("link", "flowrate", 1),
 }
-"""Where EPANET's results hold an element's reading, and with which sign, by kind."""
+"""The table, quantity and sign of each kind's reading in EPANET's results."""
 
 
 def _day(network: Network, results: Any) -> Day:

@@ -1,4 +1,4 @@
-"""The water network as values: its elements, what stands between which, and its twins' names."""
+"""The water network as values: its elements, their connections, and their twins' names."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -9,7 +9,7 @@ FEEDS = "feeds"
 
 
 class Kind(StrEnum):
-    """What an element of a water network is."""
+    """The kind of an element of a water network."""
 
     JUNCTION = "Junction"
     TANK = "Tank"
@@ -35,9 +35,9 @@ class Element:
     """One element of the network.
 
     Attributes:
-        kind: What it is.
+        kind: Its kind.
         name: Its name in the network's file, unique among nodes or among links, not among both.
-        properties: What is fixed about it, units in the names.
+        properties: Its static properties, with units in the names.
     """
 
     kind: Kind
@@ -57,7 +57,7 @@ class Element:
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """A pipe or pump between two nodes, leading where its water goes on the day's average."""
+    """A pipe or pump between two nodes, directed like its average flow over the day."""
 
     element: Element
     source: Element
@@ -77,7 +77,7 @@ class Network:
         return self.nodes + tuple(link.element for link in self.links)
 
     def feeds(self) -> Iterator[tuple[Element, Element]]:
-        """Which element feeds which: node to link, link to node."""
+        """Yields each pair in which one element feeds the other: node to link, link to node."""
         for link in self.links:
             yield link.source, link.element
             yield link.element, link.target

@@ -1,4 +1,4 @@
-"""Reads back from single nodes what the demonstration shows and counts."""
+"""Reads from individual nodes the data that the demonstration displays and counts."""
 
 import asyncio
 import time
@@ -16,15 +16,15 @@ from twinledger.ledger.errors import Code, LedgerError
 EQUAL_HEADS_SECONDS = 60.0
 """How long the nodes get to reach one head once nothing more is sent."""
 
-_LOOK_SECONDS = 0.1
+_POLL_SECONDS = 0.1
 _MAX_DEPTH = 1_000
 
 
 async def await_equal_heads(layout: Layout) -> int:
-    """Returns the height when all nodes answer and have executed the same block last.
+    """Waits until all nodes have executed the same last block, and returns its height.
 
     Raises:
-        LedgerError: HEIGHT_NOT_REACHED when they do not in time, saying where each one is.
+        LedgerError: HEIGHT_NOT_REACHED after the timeout, with each node's head.
     """
     deadline = time.monotonic() + EQUAL_HEADS_SECONDS
     while True:
@@ -34,9 +34,9 @@ async def await_equal_heads(layout: Layout) -> int:
         if not heads and head is not None:
             return head[0]
         if time.monotonic() > deadline:
-            where = ", ".join(f"{view.entry.name} at {_head(view)}" for view in views)
-            raise LedgerError(Code.HEIGHT_NOT_REACHED, f"the nodes' heads stay apart: {where}")
-        await asyncio.sleep(_LOOK_SECONDS)
+            positions = ", ".join(f"{view.entry.name} at {_head(view)}" for view in views)
+            raise LedgerError(Code.HEIGHT_NOT_REACHED, f"the nodes' heads stay apart: {positions}")
+        await asyncio.sleep(_POLL_SECONDS)
 
 
 def _head(view: NodeView) -> tuple[int, str] | None:
@@ -45,14 +45,14 @@ def _head(view: NodeView) -> tuple[int, str] | None:
 
 
 async def count(layout: Layout, acknowledged: Collection[TransactionId], height: int) -> Tally:
-    """Streams every block up to a height from every node, and counts what was acknowledged."""
+    """Streams all blocks up to a height from every node; counts the acknowledged transactions."""
     chains = await asyncio.gather(*(_count_node(layout, node, height) for node in layout.nodes))
     names = (node.name for node in layout.nodes)
     return tally(acknowledged, dict(zip(names, chains, strict=True)))
 
 
 async def _count_node(layout: Layout, node: NodeEntry, height: int) -> NodeChain:
-    # Only this node is asked: another one's answer would hide what this one does not have.
+    # Ask only this node: another node's answer would hide a block that this one lacks.
     async with connect(
         node.client_address, profile=layout.profile, identity=layout.identity(), discover=False
     ) as ledger:
@@ -63,7 +63,7 @@ async def _count_node(layout: Layout, node: NodeEntry, height: int) -> NodeChain
 async def read_as(
     layout: Layout, node: NodeEntry, identity: Identity, tank: str, pump: str
 ) -> tuple[tuple[LevelReading, ...], Downstream]:
-    """A tank's levels and what lies downstream of a pump, as one member's node tells it."""
+    """Returns a tank's levels and the twins downstream of a pump, read from one member's node."""
     async with connect(
         node.client_address, profile=layout.profile, identity=identity, discover=False
     ) as ledger:

@@ -1,4 +1,4 @@
-"""Shows a result to a person: the table the demonstration ends with, and what was read back."""
+"""Prints a result for a person: the final table, and the data that was read back."""
 
 from datetime import UTC, datetime
 
@@ -48,11 +48,13 @@ def _claims(result: Result) -> Table:
     table.add_column(justify="right")
     table.add_column()
     table.add_row("transactions acknowledged", f"{tally.acknowledged:,}")
-    table.add_row("found on the ledger", _must(tally.found, tally.acknowledged), "on all nodes")
-    table.add_row("lost", _must(len(tally.lost), 0))
-    table.add_row("duplicated", _must(len(tally.duplicated), 0))
+    table.add_row(
+        "found on the ledger", _coloured(tally.confirmed, tally.acknowledged), "on all nodes"
+    )
+    table.add_row("lost", _coloured(len(tally.lost), 0))
+    table.add_row("duplicated", _coloured(len(tally.duplicated), 0))
     sent = f"of {result.readings_sent:,} sent"
-    table.add_row("readings on the ledger", _must(tally.updates, result.readings_sent), sent)
+    table.add_row("readings on the ledger", _coloured(tally.updates, result.readings_sent), sent)
     table.add_row("readings a second", f"{result.readings_per_second:,.0f}")
     killed = f"{loss.killed} was killed with SIGKILL, {loss.successor} took over"
     table.add_row("time without a leader", f"{loss.seconds_without_leader:.2f} s", killed)
@@ -62,18 +64,18 @@ def _claims(result: Result) -> Table:
     return table
 
 
-def _must(found: int, expected: int) -> str:
-    return f"[green]{found:,}[/]" if found == expected else f"[bold red]{found:,}[/]"
+def _coloured(actual: int, expected: int) -> str:
+    return f"[green]{actual:,}[/]" if actual == expected else f"[bold red]{actual:,}[/]"
 
 
 def _history(tank: str, history: tuple[LevelReading, ...]) -> Table:
-    """Some entries, evenly spread, the first and the last among them."""
+    """Returns a table of evenly spread entries, including the first and the last."""
     table = _table(f"History of {tank}, as the regulator reads it from its own node")
     for name in ("version", "device time", "level, m", "block"):
         table.add_column(name, justify="right")
     table.add_column("signed by")
-    for place in _spread(len(history)):
-        entry = history[place]
+    for index in _spread(len(history)):
+        entry = history[index]
         time = datetime.fromtimestamp(entry.observed_at_us / 1e6, UTC).strftime("%Y-%m-%d %H:%M")
         level, block = f"{entry.level_m:.3f}", f"{entry.height:,}"
         table.add_row(str(entry.version), time, level, block, entry.author)
@@ -81,8 +83,8 @@ def _history(tank: str, history: tuple[LevelReading, ...]) -> Table:
 
 
 def _spread(count: int) -> list[int]:
-    shown = min(count, _HISTORY_ROWS)
-    return [round(row * (count - 1) / max(shown - 1, 1)) for row in range(shown)]
+    rows = min(count, _HISTORY_ROWS)
+    return [round(row * (count - 1) / max(rows - 1, 1)) for row in range(rows)]
 
 
 def _trace(downstream: Downstream) -> Table:
@@ -91,8 +93,8 @@ def _trace(downstream: Downstream) -> Table:
     table.add_column("twins")
     for depth, level in enumerate(downstream.levels[:_TRACE_LEVELS]):
         more = len(level) - _LEVEL_WIDTH
-        shown = ", ".join(level[:_LEVEL_WIDTH]) + (f" and {more} more" if more > 0 else "")
-        table.add_row(str(depth), shown)
+        text = ", ".join(level[:_LEVEL_WIDTH]) + (f" and {more} more" if more > 0 else "")
+        table.add_row(str(depth), text)
     if len(downstream.levels) > _TRACE_LEVELS:
         table.add_row("…", f"to {len(downstream.levels) - 1} steps away")
     return table

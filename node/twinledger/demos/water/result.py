@@ -1,4 +1,4 @@
-"""What a run came to, as values: its claims, what they were counted from, what was read back."""
+"""The result of a run: its claims, the counts behind them, and the data that was read back."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -27,14 +27,14 @@ class LevelReading:
 
 @dataclass(frozen=True, slots=True)
 class Downstream:
-    """What lies downstream of one twin: the ids at each depth, nearest first."""
+    """The twins downstream of one twin: their ids at each depth, nearest first."""
 
     twin_id: str
     levels: tuple[tuple[str, ...], ...]
 
     @property
     def count(self) -> int:
-        """How many twins that is, without the start."""
+        """The number of downstream twins, not counting the start."""
         return sum(len(level) for level in self.levels[1:])
 
 
@@ -45,7 +45,7 @@ class LeaderLoss:
     Attributes:
         killed: The node that led and was killed.
         successor: The node that led next.
-        seconds_without_leader: From the kill to the first sight of the successor leading.
+        seconds_without_leader: From the kill until the successor was first seen to lead.
         longest_pause_seconds: The longest time without an acknowledgement around the kill.
     """
 
@@ -65,9 +65,9 @@ class Result:
         readings_sent: Readings in acknowledged transactions.
         seconds: How long the readings took from the first to the last acknowledgement.
         loss: How the leader was lost.
-        tank: The tank whose history this is.
-        history: The tank's levels as the regulator's node tells them.
-        downstream: What lies downstream of a pump.
+        tank: The id of the tank whose history was read.
+        history: The tank's levels as read from the regulator's node.
+        downstream: The twins downstream of a pump.
     """
 
     tally: Tally
@@ -85,20 +85,20 @@ class Result:
         return self.readings_sent / self.seconds
 
     def failures(self) -> list[str]:
-        """What must hold and does not, a sentence each; none after a run that went well."""
-        found = []
+        """Returns a sentence for each claim that does not hold; none after a successful run."""
+        failed = []
         if not self.tally.heads_equal:
-            found.append("the nodes' heads differ")
+            failed.append("the nodes' heads differ")
         if self.tally.lost:
-            found.append(f"{len(self.tally.lost)} acknowledged transactions are lost")
+            failed.append(f"{len(self.tally.lost)} acknowledged transactions are lost")
         if self.tally.duplicated:
-            found.append(f"{len(self.tally.duplicated)} transactions took effect twice")
+            failed.append(f"{len(self.tally.duplicated)} transactions took effect twice")
         if self.tally.updates != self.readings_sent:
-            found.append(f"{self.tally.updates} readings are found of {self.readings_sent} sent")
-        return found
+            failed.append(f"{self.tally.updates} readings are found of {self.readings_sent} sent")
+        return failed
 
     def to_json(self) -> dict[str, Any]:
-        """The run as one object for programs."""
+        """Returns the run as one JSON object."""
         return {
             "ok": not self.failures(),
             "failures": self.failures(),
@@ -112,7 +112,7 @@ class Result:
                 for name, chain in self.tally.chains.items()
             ],
             "transactions_acknowledged": self.tally.acknowledged,
-            "transactions_found": self.tally.found,
+            "transactions_found": self.tally.confirmed,
             "transactions_lost": len(self.tally.lost),
             "transactions_duplicated": len(self.tally.duplicated),
             "readings_sent": self.readings_sent,

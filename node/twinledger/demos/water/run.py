@@ -1,4 +1,4 @@
-"""The whole demonstration, step by step, against a devnet that exists and is not running."""
+"""Runs the whole demonstration, step by step."""
 
 import asyncio
 import time
@@ -16,11 +16,10 @@ from twinledger.demos.water.delivery import Delivery
 from twinledger.demos.water.gateways import MEMBERS, REGULATOR, Gateway, assign_gateways
 from twinledger.demos.water.hydraulics import simulate_net3
 from twinledger.demos.water.network import Day, Network
-from twinledger.demos.water.outage import Outage
+from twinledger.demos.water.outage import Outage, Timeline
 from twinledger.demos.water.reading_back import await_equal_heads, count, read_as
 from twinledger.demos.water.result import LeaderLoss, Result
 from twinledger.demos.water.scenario import Reading, readings
-from twinledger.demos.water.timeline import Timeline
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.ledger.errors import invariant
@@ -36,12 +35,12 @@ RESTART_AT = 0.75
 
 @dataclass(slots=True)
 class Sent:
-    """What the clients hold receipts for.
+    """The transactions for which the clients hold receipts.
 
     Attributes:
-        transactions: The ids of acknowledged transactions.
-        readings: How many readings these hold.
-        timeline: When each was acknowledged, and what befell the leader.
+        transactions: The ids of the acknowledged transactions.
+        readings: The number of readings in them.
+        timeline: The times of the acknowledgements and of the leader's loss.
     """
 
     transactions: set[bytes] = field(default_factory=set)
@@ -51,7 +50,7 @@ class Sent:
 
 @dataclass(frozen=True, slots=True)
 class World:
-    """The network, its day, and who reports it."""
+    """The network, its simulated day, and the gateways and keys that report it."""
 
     network: Network
     day: Day
@@ -60,22 +59,22 @@ class World:
 
 
 async def run(devnet: Devnet, steps: int, progress: Progress) -> Result:
-    """Runs the demonstration; the devnet's nodes are left running.
+    """Runs the demonstration on a devnet that is not running yet, and leaves its nodes running.
 
     Args:
-        devnet: Four nodes, one of each member.
-        steps: How many steps of the day are sent, from the first.
-        progress: Shows how far it is.
+        devnet: Four nodes, one for each member.
+        steps: The number of steps of the day to send, from the first.
+        progress: Displays the progress.
 
     Raises:
-        LedgerError: A node or the ledger did not do what it must for the demonstration to go on.
+        LedgerError: A node or the ledger failed, so the demonstration cannot continue.
     """
     preparing = progress.add_task("four nodes start, EPANET simulates a day", total=None)
     simulating = asyncio.to_thread(simulate_net3)
     (network, day), _ = await asyncio.gather(simulating, devnet.up())
     gateways = assign_gateways(network)
-    what = f"{len(network.elements)} elements, each a twin; {len(gateways)} gateways report them"
-    progress.console.print(f"Net3: {what}.")
+    summary = f"{len(network.elements)} elements, each a twin; {len(gateways)} gateways report them"
+    progress.console.print(f"Net3: {summary}.")
     world = World(network, day, gateways, make_keys(devnet.layout, gateways))
     progress.update(preparing, total=1, completed=1)
     sent = Sent()
@@ -100,14 +99,14 @@ async def _write(
 async def _send_day(
     delivery: Delivery, world: World, steps: int, sent: Sent, outage: Outage, progress: Progress
 ) -> None:
-    """Sends the readings while the leader is lost and returns, each at its share of the way."""
+    """Sends the readings; kills the leader at KILL_AT and restarts it at RESTART_AT."""
     total = sum(len(step) for step in world.day.readings[:steps])
     bar = progress.add_task("gateways send readings", total=total)
     kill, restart = asyncio.Event(), asyncio.Event()
     async with asyncio.TaskGroup() as group:
         group.create_task(_lose_leader(outage, kill, restart, progress))
         day = readings(world.network, world.day, world.gateways, steps)
-        async for delivered in delivery.run(_with_a_rest(day, total, outage.begun)):
+        async for delivered in delivery.run(_held_back(day, total, outage.begun)):
             sent.timeline.acknowledged_at.append(time.monotonic())
             sent.transactions.add(delivered.receipt.transaction_id)
             sent.readings += len(delivered.reading.operations)
@@ -118,10 +117,10 @@ async def _send_day(
                 restart.set()
 
 
-async def _with_a_rest(
+async def _held_back(
     day: Iterable[Reading], total: int, begun: asyncio.Event
 ) -> AsyncIterator[Reading]:
-    """Yields the readings, the last of them only once the leader is killed: they show the loss."""
+    """Yields the readings, but holds the last ones back until the leader is killed."""
     sent = 0
     for reading in day:
         if sent >= total * RESTART_AT:

@@ -1,7 +1,6 @@
-"""What is written to the ledger: first who takes part and what there is, then the day's readings.
+"""Builds the operations for the ledger: first the identities and twins, then the day's readings.
 
-Pure: from the network to operations and who signs them. How they get to the ledger is the business
-of delivery.
+Pure: it maps the network to operations and their signers. ``delivery`` sends them.
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,7 +25,7 @@ from twinledger.demos.water.network import FEEDS, READING, Day, Element, Network
 from twinledger.ledger.roles import Role
 
 MEASURES = "measures"
-"""The relationship from a gateway's twin to what it reads."""
+"""The relationship from a gateway's twin to each element that it reads."""
 
 GATEWAY_MODEL = "dtmi:twinledger:water:Gateway;1"
 
@@ -39,16 +38,16 @@ STAFF = {
     f"{SENSORS}/factory": Role.OPERATOR,
     f"{REGULATOR}/inspector": Role.AUDITOR,
 }
-"""Who takes part besides the gateways, and as what."""
+"""The identities besides the gateways, with their roles."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What one gateway reports at one step: one transaction.
+    """The report of one gateway at one step: one transaction.
 
     Attributes:
         step: The step of the day, from 0.
-        gateway: Who signs it.
+        gateway: The gateway that signs it.
         operations: One update for each of the gateway's elements.
     """
 
@@ -58,17 +57,17 @@ class Reading:
 
 
 def roles(gateways: Sequence[Gateway]) -> dict[str, Role]:
-    """Every identity that its member's admin admits, and its role."""
+    """Returns every identity that the admins must admit, with its role."""
     return STAFF | {gateway.identity: Role.DEVICE for gateway in gateways}
 
 
 def operator_of(member: str) -> str:
-    """The identity that creates and relates a member's twins."""
+    """Returns the identity that creates and relates a member's twins."""
     return next(name for name in STAFF if name.startswith(f"{member}/"))
 
 
 def creations(network: Network, gateways: Sequence[Gateway]) -> dict[str, list[Operation]]:
-    """The operations that create every twin, by the identity that signs them."""
+    """Returns the operations that create all twins, grouped by signing identity."""
     created: dict[str, list[Operation]] = {}
     for element in network.elements:
         _add(created, owner_of(element), _create_element(element))
@@ -78,7 +77,7 @@ def creations(network: Network, gateways: Sequence[Gateway]) -> dict[str, list[O
 
 
 def relations(network: Network, gateways: Sequence[Gateway]) -> dict[str, list[Operation]]:
-    """The operations that relate the twins as the network is, by the identity that signs them."""
+    """Returns the operations that relate the twins like the network, grouped by signer."""
     related: dict[str, list[Operation]] = {}
     for source, target in network.feeds():
         _add(related, owner_of(source), relate(source.twin_id, FEEDS, target.twin_id))
@@ -91,14 +90,14 @@ def relations(network: Network, gateways: Sequence[Gateway]) -> dict[str, list[O
 def readings(
     network: Network, day: Day, gateways: Sequence[Gateway], steps: int
 ) -> Iterator[Reading]:
-    """The first steps of the day in time order, each step gateway by gateway."""
-    places = {element: place for place, element in enumerate(network.elements)}
+    """Yields the readings of the day's first steps in time order, gateway by gateway."""
+    columns = {element: column for column, element in enumerate(network.elements)}
     for step in range(steps):
         values = day.readings[step]
         observed_at_us = DAY_STARTS_US + step * day.step_seconds * 1_000_000
         for gateway in gateways:
             updates = tuple(
-                _update(element, values[places[element]], observed_at_us)
+                _update(element, values[columns[element]], observed_at_us)
                 for element in gateway.elements
             )
             yield Reading(step, gateway, updates)

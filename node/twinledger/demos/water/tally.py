@@ -1,7 +1,7 @@
-"""The count that the demonstration stands on: was every acknowledged transaction kept exactly once?
+"""Counts whether every acknowledged transaction took effect exactly once.
 
-Pure: it takes the ids that clients hold receipts for, and each node's blocks as that node served
-them. That a node's blocks are one chain is checked where they are read (chain).
+Pure: its inputs are the ids for which clients hold receipts, and each node's blocks as that node
+served them. ``chain`` checks that a node's blocks form one chain.
 """
 
 from collections import Counter
@@ -13,11 +13,11 @@ TransactionId = bytes
 
 @dataclass(frozen=True, slots=True)
 class BlockContents:
-    """What matters of one block.
+    """The counted parts of one block.
 
     Attributes:
         height: Its height.
-        header_hash: The hash that names it.
+        header_hash: Its header's hash.
         committed: The transactions that took effect in it, in order.
         updates: How many updates of twins they made together.
     """
@@ -30,7 +30,7 @@ class BlockContents:
 
 @dataclass(frozen=True, slots=True)
 class NodeChain:
-    """What counting one node's blocks gave.
+    """The counts from one node's blocks.
 
     Attributes:
         height: The height of its last block.
@@ -47,19 +47,19 @@ class NodeChain:
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """The count over all nodes.
+    """The counts over all nodes.
 
     Attributes:
-        chains: What each node's blocks held, by node.
-        acknowledged: How many transactions clients hold receipts for.
-        found: How many of these took effect on every node.
+        chains: The counts from each node's blocks, by node.
+        acknowledged: The number of transactions for which clients hold receipts.
+        confirmed: The number of these that took effect on every node.
         lost: Those that some node does not have.
         duplicated: Transactions that took effect more than once on some node.
     """
 
     chains: dict[str, NodeChain]
     acknowledged: int
-    found: int
+    confirmed: int
     lost: frozenset[TransactionId]
     duplicated: frozenset[TransactionId]
 
@@ -70,7 +70,7 @@ class Tally:
 
     @property
     def updates(self) -> int:
-        """How many updates of twins the node with the fewest holds."""
+        """The lowest number of twin updates on any node."""
         return min(chain.updates for chain in self.chains.values())
 
     @property
@@ -99,9 +99,9 @@ def count_blocks(blocks: Iterable[BlockContents]) -> NodeChain:
 
 
 def tally(acknowledged: Collection[TransactionId], chains: Mapping[str, NodeChain]) -> Tally:
-    """Compares what was acknowledged with what each node holds."""
+    """Compares the acknowledged transactions with each node's blocks."""
     wanted = frozenset(acknowledged)
-    kept = [chain.effects for chain in chains.values()]
-    lost = frozenset(id_ for id_ in wanted if not all(effects[id_] for effects in kept))
-    twice = frozenset(id_ for effects in kept for id_, times in effects.items() if times > 1)
+    per_node = [chain.effects for chain in chains.values()]
+    lost = frozenset(id_ for id_ in wanted if not all(effects[id_] for effects in per_node))
+    twice = frozenset(id_ for effects in per_node for id_, times in effects.items() if times > 1)
     return Tally(dict(chains), len(wanted), len(wanted) - len(lost), lost, twice)

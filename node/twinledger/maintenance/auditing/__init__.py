@@ -1,13 +1,13 @@
-"""Auditing a stopped node's folder: everything derived is derived again and compared.
+"""Audits a stopped node's folder: derives all derived data again and compares it.
 
-What it is for: whoever has a folder, a copy or a backup learns whether it is what its own log and
-genesis file make it, to the byte, or where it first is not. And the drill, which damages a copy in
-every way there is and shows that each is found.
+The audit tells the owner of a folder, copy or restored backup whether it follows from its own log
+and genesis file to the byte, or where it first differs. The drill damages copies in every possible
+way and shows that each damage is detected.
 
-What it never does: write to the folder, trust a record because it reads back whole, stop at the
-first fault it finds, or load a chain into memory.
+The audit never writes to the folder, trusts a record just because it is readable, stops at the
+first fault, or loads a whole chain into memory.
 
-Read in this order: ``findings`` (what is told), ``replay`` (executing the log into a scratch
-chain), ``comparison`` (two chains, record by record), ``audit`` (all of it), ``damage`` and
-``drill``.
+Read in this order: ``findings`` (the report), ``replay`` (executing the log into a scratch chain),
+``comparison`` and ``tolerance`` (two chains, record by record), ``heads`` (certificates), ``audit``
+(the whole procedure), then ``damage`` and ``drill``.
 """

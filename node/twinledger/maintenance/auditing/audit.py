@@ -1,8 +1,8 @@
-"""The audit of one folder: its files, its log, and everything that follows from the log.
+"""The audit of one folder: its files, its log, and everything that is derived from the log.
 
-The log and the genesis file are what is held true, once their own hashes are right; the chain is
-held against what executing them gives. So a wrong byte of the log ends the execution at its height,
-and a wrong byte of the chain is named beside all others.
+The log and the genesis file are trusted once their own hashes match; the chain is compared with the
+result of executing them. So a wrong byte in the log ends the execution at its height, while every
+wrong record in the chain is reported.
 """
 
 import time
@@ -45,48 +45,48 @@ from twinledger.storage.snapshots.format import Manifest
 from twinledger.storage.snapshots.set_certificates import read_certificates
 
 Progress = Callable[[int, int], None]
-"""Told the height reached and the last one, now and then."""
+"""Called from time to time with the height reached and the last height."""
 
 T = TypeVar("T")
 
 _CACHE_BYTES: Final = 8 << 20
 _UNCHANGING: Final = frozenset({b"h", b"m", b"r", b"t", b"u", b"v"})
-"""Kinds of records that no later block changes."""
+"""The key prefixes of records that no later block changes."""
 
 
 def audit_folder(
     folder: Path,
     *,
     scratch: Path | None = None,
-    progress: Progress = lambda _height, _last: None,
+    progress: Progress | None = None,
 ) -> Report:
-    """Audit the folder of a stopped node, or a copy of one.
+    """Audits the folder of a stopped node, or a copy of one.
 
     Args:
         folder: The data folder; nothing in it is changed.
-        scratch: Where to work: room for another chain. Beside the folder when None.
-        progress: Told how far it is.
+        scratch: The working directory, with room for another chain; by default beside the folder.
+        progress: Receives the progress, if the caller wants it.
 
     Raises:
-        LedgerError: DATA_IN_USE, CONFIG_INVALID. Damage is not raised but found.
+        LedgerError: DATA_IN_USE, CONFIG_INVALID. Damage is reported, not raised.
         StorageFailure: the disk refused.
     """
     folder = folder.resolve()
-    with held(folder), work_folder(folder, scratch) as place:
-        copy_folder(folder, place / "data")
-        return _Audit(place / "data", place, progress).run()
+    with held(folder), work_folder(folder, scratch) as work:
+        copy_folder(folder, work / "data")
+        return _Audit(work / "data", work, progress).run()
 
 
 @dataclass(slots=True)
 class _Audit:
     folder: Path
-    """A copy of the folder, to open."""
+    """A copy of the audited folder, which may be opened."""
     scratch: Path
-    progress: Progress
+    progress: Progress | None
     findings: Findings = field(default_factory=Findings)
     notes: list[str] = field(default_factory=list)
     _log_end: Position | None = None
-    _begins_with: Manifest | None = None
+    _first_snapshot: Manifest | None = None
 
     def run(self) -> Report:
         started = time.monotonic()
@@ -115,11 +115,11 @@ class _Audit:
         try:
             return read((self.folder / name).read_bytes())
         except FileNotFoundError:
-            self._found(None, name, "the file", "is missing")
+            self._report(None, name, "the file", "is missing")
         except OSError as error:
-            self._found(None, name, "the file", f"cannot be read: {error.strerror}")
+            self._report(None, name, "the file", f"cannot be read: {error.strerror}")
         except LedgerError as error:
-            self._found(None, name, "the file", error.detail)
+            self._report(None, name, "the file", error.detail)
         return None
 
     def _genesis(self, record: FolderRecord | None) -> Genesis | None:
@@ -130,52 +130,54 @@ class _Audit:
             genesis = Genesis.parse(raw)
             genesis.require_signed()
         except LedgerError as error:
-            self._found(0, "genesis.json", "the file", error.message)
+            self._report(0, "genesis.json", "the file", error.message)
             return None
         if genesis.chain_id != record.chain_id:
-            self._found(0, "genesis.json", "the file", "is not the one whose hash is the chain id")
+            self._report(0, "genesis.json", "the file", "is not the one whose hash is the chain id")
             return None
         return genesis
 
     def _snapshots(self) -> None:
         for name, error in SnapshotFolder(self.folder / "snapshots").check():
-            self._found(None, f"snapshots/{name}", "the snapshot", error.detail)
+            self._report(None, f"snapshots/{name}", "the snapshot", error.detail)
 
     # The stores.
 
     def _stores(self, genesis: Genesis, checks: ThreadPoolExecutor) -> Replay | None:
-        log = self._opened("log", REPLACE_NODE)
+        log = self._open_store("log", REPLACE_NODE)
         if log is None:
             return None
-        chain = self._opened("chain", REBUILD_CHAIN) if (self.folder / "chain").exists() else None
+        chain = (
+            self._open_store("chain", REBUILD_CHAIN) if (self.folder / "chain").exists() else None
+        )
         try:
             begun = chain is not None and _has_records(chain)
             if not begun:
                 self.notes.append("There is no chain: the node will make it of its log.")
-            return self._replayed(genesis, checks, log, chain if begun else None)
+            return self._replay(genesis, checks, log, chain if begun else None)
         finally:
             for store in (log, chain):
                 if store is not None:
                     store.close()
 
-    def _opened(self, name: str, remedy: str) -> Database | None:
+    def _open_store(self, name: str, remedy: str) -> Database | None:
         try:
             return Database(self.folder / name, remedy, cache_bytes=_CACHE_BYTES)
         except LedgerError as error:
-            self._damage(None, name, "the store", error)
+            self._report_damage(None, name, "the store", error)
             return None
 
-    def _replayed(
+    def _replay(
         self, genesis: Genesis, checks: ThreadPoolExecutor, log: View, chain: View | None
     ) -> Replay | None:
         try:
             anchor, state = read_fixed_records(log, genesis.chain_id)
         except LedgerError as error:
-            self._damage(None, "log", "its first records", error)
+            self._report_damage(None, "log", "its first records", error)
             return None
         self._log_end = anchor
         applied, oldest = self._extent(chain, state)
-        replay = self._begun(genesis, anchor, max(1, applied - oldest), checks)
+        replay = self._start_replay(genesis, anchor, max(1, applied - oldest), checks)
         if replay is None:
             return None
         try:
@@ -187,94 +189,95 @@ class _Audit:
             replay.close()
         return replay
 
-    def _begun(
+    def _start_replay(
         self, genesis: Genesis, anchor: Position, kept_heights: int, checks: ThreadPoolExecutor
     ) -> Replay | None:
-        """A chain to execute upon: of genesis, or of the snapshot that the log begins with."""
+        """Returns a replay that starts at genesis, or at the snapshot where the log begins."""
         if anchor.index == 0:
             return Replay.create(self.scratch, genesis, kept_heights, checks)
         try:
             files = SnapshotFolder(self.folder / "snapshots").newest()
             if files is None or files.manifest.height < anchor.index:
-                told = f"is missing, and the log begins at height {anchor.index + 1}"
-                self._found(anchor.index, "snapshots", "the snapshot to begin with", told)
+                problem = f"is missing, and the log begins at height {anchor.index + 1}"
+                self._report(anchor.index, "snapshots", "the snapshot to begin with", problem)
                 return None
-            self._begins_with = files.manifest
+            self._first_snapshot = files.manifest
             return Replay.upon(self.scratch, genesis, files, kept_heights, checks)
         except LedgerError as error:
-            self._found(anchor.index, "snapshots", "the newest snapshot", error.detail)
+            self._report(anchor.index, "snapshots", "the newest snapshot", error.detail)
             return None
 
     def _extent(self, chain: View | None, state: LogState) -> tuple[int, int]:
-        """Up to which height the chain says it goes, and which is the oldest with a state."""
+        """Returns the chain's applied height and the oldest height whose state it keeps."""
         applied = self._height(chain, APPLIED_KEY, "applied height", state.commit)
         default = max(0, applied - KEPT_HEIGHTS)
         oldest = self._height(chain, OLDEST_KEY, "oldest height whose state is kept", default)
         if oldest > applied:
-            told = f"is beyond the applied height {applied}"
-            self._found(None, "chain", f"oldest height whose state is kept, {oldest},", told)
+            problem = f"is beyond the applied height {applied}"
+            self._report(None, "chain", f"oldest height whose state is kept, {oldest},", problem)
             oldest = default
         return applied, oldest
 
-    def _height(self, chain: View | None, key: bytes, words: str, default: int) -> int:
+    def _height(self, chain: View | None, key: bytes, description: str, default: int) -> int:
         if chain is None:
             return default
         try:
             return decode_height(chain.get(key) or b"")
         except LedgerError as error:
-            self._damage(None, "chain", words, error)
+            self._report_damage(None, "chain", description, error)
             return default
 
     def _execute(self, replay: Replay, entries: Iterator[Entry], applied: int) -> None:
-        """Execute up to the chain's height, and check the log behind it."""
+        """Executes the log up to the chain's height, and checks the remaining entries."""
         try:
             self._skip(entries, replay.start)
             for height in replay.run(islice(entries, max(0, applied - replay.start))):
-                self.progress(height, applied)
+                if self.progress is not None:
+                    self.progress(height, applied)
             for _ in entries:
                 pass
         except LedgerError as error:
             reached = self._log_end.index + 1 if self._log_end else 1
-            self._damage(reached, "log", f"entry {reached}", error)
+            self._report_damage(reached, "log", f"entry {reached}", error)
         if replay.height < applied:
-            told = f"says it is of height {applied}, but the log ends at {replay.height}"
-            self._found(replay.height + 1, "chain", "applied height", told)
+            problem = f"says it is of height {applied}, but the log ends at {replay.height}"
+            self._report(replay.height + 1, "chain", "applied height", problem)
 
     def _skip(self, entries: Iterator[Entry], start: int) -> None:
-        """Check the entries up to the snapshot, and that the snapshot is of this log."""
-        manifest = self._begins_with
+        """Checks the entries up to the snapshot, and that the snapshot belongs to this log."""
+        manifest = self._first_snapshot
         if manifest is None or self._log_end is None:
             return
         for _ in islice(entries, max(0, start - self._log_end.index)):
             pass
         if (self._log_end.index, self._log_end.hash) != (start, manifest.entry_hash):
-            self._found(start, "snapshots", "the newest snapshot", "is not of this log")
+            self._report(start, "snapshots", "the newest snapshot", "is not of this log")
 
     def _compare(self, replay: Replay, chain: View, applied: int) -> None:
         receipts_from = self._receipts_from(chain)
         tolerance = Tolerance(replay.database, replay.start, receipts_from)
-        found = differences(replay.database, chain, replay.written, tolerance)
+        faults = differences(replay.database, chain, replay.written, tolerance)
         if replay.height < applied:
             self.notes.append(
                 f"The chain was compared up to height {replay.height}, where the log ends: its "
                 "headers, receipts, history and indexes, not its state."
             )
-            found = (finding for finding in found if _is_past(finding, replay.height))
+            faults = (finding for finding in faults if _applies_at(finding, replay.height))
         elif replay.start:
             self.notes.append(
                 f"It was executed from height {replay.start} on, where its newest snapshot stands: "
                 "the blocks before it are not all there. What older blocks left in its indexes, "
                 "and the trees of older heights, were not made again."
             )
-            found = chain_of(found, tree_faults(replay.database, chain, applied))
-        for finding in found:
+            faults = chain_of(faults, tree_faults(replay.database, chain, applied))
+        for finding in faults:
             self.findings.add(finding)
 
-    def _heads(self, replay: Replay, known: int) -> None:
-        """Hold what was certified and signed against what was executed."""
+    def _heads(self, replay: Replay, applied: int) -> None:
+        """Checks the certified and the signed heads against the executed chain."""
         chain, chain_id = replay.chain, replay.genesis.chain_id
         for snapshot in SnapshotFolder(self.folder / "snapshots").whole():
-            with suppress(LedgerError):  # told of already
+            with suppress(LedgerError):  # already reported
                 certificates = read_certificates(snapshot)
                 store = f"snapshots/{snapshot.name}"
                 for finding in certificate_faults(store, certificates, chain, chain_id):
@@ -283,30 +286,30 @@ class _Audit:
             self.findings.add(finding)
         if not (self.folder / "heads").exists():
             return
-        book = self._opened("heads", MOVE_HEADS)
+        book = self._open_store("heads", MOVE_HEADS)
         if book is None:
             return
         try:
-            for finding in head_faults(book, chain, chain_id, min(known, replay.height)):
+            for finding in head_faults(book, chain, chain_id, min(applied, replay.height)):
                 self.findings.add(finding)
         finally:
             book.close()
 
     def _receipts_from(self, chain: View) -> int:
-        """What the node says, held against the receipts that are there."""
-        words, said = "oldest height whose receipts are kept", 0
+        """Returns the oldest height with receipts as the node records it, and checks it."""
+        description, recorded = "oldest height whose receipts are kept", 0
         if chain.get(RECEIPTS_FROM_KEY) is not None:
-            said = self._height(chain, RECEIPTS_FROM_KEY, words, 0)
-        with suppress(LedgerError):  # what cannot be read is told of by the comparison
+            recorded = self._height(chain, RECEIPTS_FROM_KEY, description, 0)
+        with suppress(LedgerError):  # the comparison reports unreadable records
             for key, _ in chain.scan(receipts_key(0), receipts_key(BEYOND_EVERY_INDEX)):
-                if key != receipts_key(said):
-                    told = f"says {said}, but the oldest there are is another"
-                    self._found(None, "chain", words, told)
+                if key != receipts_key(recorded):
+                    problem = f"says {recorded}, but the oldest there are is another"
+                    self._report(None, "chain", description, problem)
                 break
-        return said
+        return recorded
 
     def _entries(self, log: View, anchor: Position, state: LogState) -> Iterator[Entry]:
-        """Yield the log's entries, each checked; at its end the log is held against its marker."""
+        """Yields the log's entries, each checked; at the end checks the log against its marker."""
         marker = Marker.open(self.folder / "log.marker")
         marker.close()
         marked = anchor
@@ -317,25 +320,27 @@ class _Audit:
             yield entry
         check_mark(marker.mark, marked, self._log_end or anchor, state)
 
-    # What is found.
+    # Recording findings.
 
-    def _found(self, height: int | None, store: str, record: str, told: str) -> None:
-        self.findings.add(Finding(height, store, record, told))
+    def _report(self, height: int | None, store: str, record: str, problem: str) -> None:
+        self.findings.add(Finding(height, store, record, problem))
 
-    def _damage(self, height: int | None, store: str, record: str, error: LedgerError) -> None:
+    def _report_damage(
+        self, height: int | None, store: str, record: str, error: LedgerError
+    ) -> None:
         if error.code is not Code.DATA_DAMAGED and error.code is not Code.FORMAT_UNKNOWN:
             raise error
-        self._found(height, store, record, error.detail)
+        self._report(height, store, record, error.detail)
 
 
 def _has_records(chain: View) -> bool:
     try:
         return chain.last_key(b"", b"\xff") is not None
-    except LedgerError:  # damaged, which the comparison will tell: then there is something
+    except LedgerError:  # damaged, so not empty; the comparison will report it
         return True
 
 
-def _is_past(finding: Finding, height: int) -> bool:
-    """Whether a finding is of a record that a chain of a lower height must have likewise."""
+def _applies_at(finding: Finding, height: int) -> bool:
+    """Returns whether a finding concerns a record that a chain of this lower height has too."""
     unchanging = finding.key is not None and finding.key[:1] in _UNCHANGING
     return unchanging and finding.height is not None and finding.height <= height

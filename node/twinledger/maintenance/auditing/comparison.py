@@ -1,4 +1,4 @@
-"""Two chains held against each other, record by record, in the order of their keys."""
+"""Compares two chains record by record, in key order."""
 
 from collections.abc import Iterable, Iterator
 from functools import partial
@@ -15,20 +15,20 @@ _STATE: Final = b"s"
 
 
 def differences(
-    expected: View, found: View, written: View, tolerance: Tolerance
+    expected: View, actual: View, written: View, tolerance: Tolerance
 ) -> Iterator[Finding]:
-    """Yield every record that is missing, surplus, different or unreadable.
+    """Yields a finding for every record that is missing, surplus, different or unreadable.
 
     Args:
-        expected: The chain as it must be.
-        found: The chain as it is.
-        written: Which block last wrote each key of the state.
-        tolerance: What may differ.
+        expected: The chain that the replay produced.
+        actual: The node's chain.
+        written: The height that last wrote each state key.
+        tolerance: Decides which differences are allowed.
 
     Raises:
-        StorageFailure: the disk gives nothing.
+        StorageFailure: the disk cannot be read.
     """
-    stored, named = _Cursor(found), partial(_named, written, tolerance.start)
+    stored, named = _Cursor(actual), partial(_named, written, tolerance.start)
     for key, value in expected.scan(b"", _BEYOND_EVERY_KEY):
         yield from stored.unreadable()
         yield from _surplus(stored.below(key), tolerance)
@@ -53,7 +53,7 @@ def _surplus(pairs: Iterable[tuple[bytes, bytes]], tolerance: Tolerance) -> Iter
 
 
 class _Cursor:
-    """Goes through a store; where a part of it cannot be read, asks for each key by itself."""
+    """Iterates over a store; within an unreadable range it looks up each key separately."""
 
     def __init__(self, view: View) -> None:
         self._view = view
@@ -61,17 +61,17 @@ class _Cursor:
         self._next: tuple[bytes, bytes] | None = None
         self._last = b""
         self._error: LedgerError | None = None
-        self._told: list[Finding] = []
+        self._unreadable: list[Finding] = []
         self._advance()
 
     def below(self, key: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the pairs before a key."""
+        """Yields the pairs before a key."""
         while self._next is not None and self._next[0] < key:
             yield self._next
             self._advance()
 
     def at(self, key: bytes) -> bytes | LedgerError | None:
-        """Return the value at a key that is not before those asked for earlier."""
+        """Returns the value at a key; keys must be requested in ascending order."""
         if self._error is not None:
             return self._resumed(key)
         if self._next is None or self._next[0] != key:
@@ -81,9 +81,9 @@ class _Cursor:
         return value
 
     def unreadable(self) -> Iterator[Finding]:
-        """Yield the ranges that could not be read since this was asked last."""
-        told, self._told = self._told, []
-        yield from told
+        """Yields the ranges that could not be read since the previous call."""
+        pending, self._unreadable = self._unreadable, []
+        yield from pending
 
     def _advance(self) -> None:
         try:
@@ -92,12 +92,12 @@ class _Cursor:
             if error.code is not Code.DATA_DAMAGED:
                 raise
             self._next, self._error = None, error
-            self._told.append(_behind(self._last, error))
+            self._unreadable.append(_unreadable_after(self._last, error))
         if self._next is not None:
             self._last = self._next[0]
 
     def _resumed(self, key: bytes) -> bytes | LedgerError | None:
-        """Ask for one key; when that can be read, go on behind it."""
+        """Looks up one key and, if it is readable, resumes the iteration after it."""
         try:
             value = self._view.get(key)
         except LedgerError as error:
@@ -110,7 +110,7 @@ class _Cursor:
         return value
 
 
-def _behind(key: bytes, error: LedgerError) -> Finding:
+def _unreadable_after(key: bytes, error: LedgerError) -> Finding:
     return Finding(None, "chain", "what follows", f"cannot be read: {error.detail}", key)
 
 
@@ -119,29 +119,29 @@ def _named(
     start: int,
     key: bytes,
     value: bytes,
-    told: str,
+    problem: str,
     first: int | None = None,
     end: int | None = None,
 ) -> Finding:
     if key[:1] != _STATE:
-        return _finding(key, value, told, first, end)
+        return _finding(key, value, problem, first, end)
     height = written.get(key[1:])
-    at = start if height is None else int.from_bytes(height, "big")
-    return Finding(at, "chain", name_record(key, value).words, told, key, first, end)
+    written_at = start if height is None else int.from_bytes(height, "big")
+    return Finding(written_at, "chain", name_record(key, value).words, problem, key, first, end)
 
 
 def _finding(
-    key: bytes, value: bytes, told: str, first: int | None = None, end: int | None = None
+    key: bytes, value: bytes, problem: str, first: int | None = None, end: int | None = None
 ) -> Finding:
     named = name_record(key, value)
-    return Finding(named.height, "chain", named.words, told, key, first, end)
+    return Finding(named.height, "chain", named.words, problem, key, first, end)
 
 
-def _range(expected: bytes, found: bytes) -> tuple[int, int]:
-    """The bytes of a record that are wrong: from the first, to behind the last."""
-    shorter = min(len(expected), len(found))
-    first = next((i for i in range(shorter) if expected[i] != found[i]), shorter)
-    if len(expected) != len(found):
-        return first, max(len(expected), len(found))
-    last = next(i for i in reversed(range(shorter)) if expected[i] != found[i])
+def _range(expected: bytes, actual: bytes) -> tuple[int, int]:
+    """Returns the range of differing bytes: the first one, and the one after the last."""
+    shorter = min(len(expected), len(actual))
+    first = next((i for i in range(shorter) if expected[i] != actual[i]), shorter)
+    if len(expected) != len(actual):
+        return first, max(len(expected), len(actual))
+    last = next(i for i in reversed(range(shorter)) if expected[i] != actual[i])
     return first, last + 1

@@ -1,8 +1,8 @@
-"""Every way to damage a folder: a byte flipped in, or the loss of, one of each kind of record.
+"""Lists the ways to damage a folder: one record of each kind is lost or has a byte flipped.
 
-The kinds are not listed here but found in the folder: every first byte of a key in every LevelDB,
-every file of LevelDB's own, every file beside them. So what is added to the folder later is damaged
-as well.
+The kinds are discovered in the folder, not listed here: every first key byte in every LevelDB, each
+of LevelDB's own files, and every file beside them. So anything added to the folder later is covered
+too.
 """
 
 from collections.abc import Callable, Iterator
@@ -24,13 +24,13 @@ ADVICE: Final = {
     "log.marker": "one slot of two: a torn one is what a power cut leaves, the other counts",
     "head.mark": "one slot of two: the other counts, and the node signs on from there",
 }
-"""Files in which a flipped byte changes nothing that holds, and why."""
+"""Files in which a flipped byte is harmless, each with the reason."""
 LOST_ADVICE: Final = {
     NEWEST_KEY: "advice: the members certify on, and the others hold it as well",
     SEEN_PREFIX: "advice: it comes again when that witness signs again",
     EVIDENCE_PREFIX: "advice: the other members hold it as well, and nothing here tells of it",
 }
-"""Kinds of records of the book of heads whose loss changes nothing that holds, and why."""
+"""Kinds of records in the head book whose loss is harmless, each with the reason."""
 
 _LOG_RECORDS: Final = {
     b"a": "anchor of the log",
@@ -39,12 +39,12 @@ _LOG_RECORDS: Final = {
     b"s": "term, vote and commit",
 }
 _NO_DATA: Final = frozenset({"LOCK", "LOG", "LOG.old"})
-"""LevelDB's own diary and lock."""
+"""LevelDB's own diagnostic log and lock."""
 _STORE_FILES: Final = {"*.ldb": 8, "*.log": 2, "MANIFEST-*": 2, "CURRENT": 2}
-"""LevelDB's other files, and into how many parts each is cut: a byte behind the first is flipped.
+"""LevelDB's other files, each with a divisor: the byte at size // divisor is flipped.
 
-A table begins with its records. Behind them is a filter, of which LevelDB says nothing when it is
-damaged, for it does without; in the smallest tables it lies in the middle.
+A table begins with its records. They are followed by a filter, whose damage LevelDB does not report
+because it can do without; in the smallest tables the filter lies in the middle.
 """
 _CACHE_BYTES: Final = 1 << 20
 _BEYOND_EVERY_KEY: Final = b"\xff"
@@ -56,20 +56,20 @@ class Damage:
     """One way to damage a folder.
 
     Attributes:
-        what: The kind of record or file.
-        change: What happens to it: a flipped byte, or loss.
-        do: Does it to a copy of the folder.
-        advice: Why nothing rests on it; empty when something does.
+        target: The kind of record or file.
+        change: The kind of damage: a flipped byte, or loss.
+        do: Applies the damage to a copy of the folder.
+        advice: The reason why the damage is harmless; empty if it is not.
     """
 
-    what: str
+    target: str
     change: str
     do: Callable[[Path], None]
     advice: str = ""
 
 
 def damages(folder: Path, opened: Path) -> Iterator[Damage]:
-    """Yield every way to damage a folder; `opened` is a copy of it, to look into its stores."""
+    """Yields every way to damage a folder; `opened` is a copy whose stores may be opened."""
     stores = sorted(path.parent for path in folder.glob("*/CURRENT"))
     for store in stores:
         name = store.name
@@ -90,12 +90,12 @@ def damages(folder: Path, opened: Path) -> Iterator[Damage]:
 
 def _of_a_snapshot(folder: Path) -> Iterator[Damage]:
     for path in sorted(folder.glob("snapshots/[0-9]*-*/*"))[:1]:
-        place = path.parent.relative_to(folder)
+        snapshot = path.parent.relative_to(folder)
         parts = {"manifest": "manifest", path.name: "chunk", CERTIFICATES_NAME: "certificates"}
-        for name, what in parts.items():
-            if any(_filled(folder / place, name)):
-                flip = _flip_file(str(place), name)
-                yield Damage(f"{what} of a snapshot", "a byte flipped", flip)
+        for name, target in parts.items():
+            if any(_filled(folder / snapshot, name)):
+                flip = _flip_file(str(snapshot), name)
+                yield Damage(f"{target} of a snapshot", "a byte flipped", flip)
 
 
 def _file_damage(name: str) -> Damage:
@@ -111,18 +111,18 @@ def _record(store: str, kind: bytes, key: bytes) -> str:
 
 
 def _samples(store: Path) -> dict[bytes, bytes]:
-    """A key from the middle of each kind: neither the first nor the last, where there are more."""
-    found = dict[bytes, bytes]()
+    """Returns a key of each kind, from the middle so that it is neither first nor last."""
+    samples = dict[bytes, bytes]()
     database = _open(store)
     try:
         for byte in range(256):
             kind = bytes([byte])
             keys = [key for key, _ in database.scan(kind, kind + b"\xff" * 8)]
             if keys:
-                found[kind] = keys[len(keys) // 2]
+                samples[kind] = keys[len(keys) // 2]
     finally:
         database.close()
-    return found
+    return samples
 
 
 def _open(store: Path) -> Database:
@@ -138,7 +138,7 @@ def _edit(store: Path, change: Callable[[View], list[tuple[bytes, bytes | None]]
 
 
 def _flip_record(store: str, key: bytes) -> Callable[[Path], None]:
-    """Flip a byte in the middle of a record; in its key when the record is empty."""
+    """Returns a damage that flips a byte in the middle of a record, or in an empty one's key."""
 
     def change(view: View) -> list[tuple[bytes, bytes | None]]:
         value = view.get(key) or b""
@@ -154,13 +154,13 @@ def _lose_record(store: str, key: bytes) -> Callable[[Path], None]:
 
 
 def _flip_file(store: str, pattern: str, parts: int = 2) -> Callable[[Path], None]:
-    """Flip a byte of the largest such file, whose links are left alone: where its first part ends.
+    """Returns a damage that flips the byte at size // `parts` in the largest matching file.
 
-    By default of two, so in the middle.
+    The file is written anew, so that its hard links stay intact.
     """
 
     def do(folder: Path) -> None:
-        path = max(_filled(folder / store, pattern), key=lambda found: found.stat().st_size)
+        path = max(_filled(folder / store, pattern), key=lambda each: each.stat().st_size)
         content = path.read_bytes()
         content = _flipped(content, len(content) // parts)
         path.unlink()
@@ -173,6 +173,6 @@ def _filled(store: Path, pattern: str) -> Iterator[Path]:
     return (path for path in store.glob(pattern) if path.stat().st_size)
 
 
-def _flipped(content: bytes, place: int | None = None) -> bytes:
-    at = len(content) // 2 if place is None else place
-    return content[:at] + bytes([content[at] ^ 1]) + content[at + 1 :]
+def _flipped(content: bytes, position: int | None = None) -> bytes:
+    offset = len(content) // 2 if position is None else position
+    return content[:offset] + bytes([content[offset] ^ 1]) + content[offset + 1 :]

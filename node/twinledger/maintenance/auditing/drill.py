@@ -1,4 +1,4 @@
-"""The drill: every kind of damage done to a copy, and what finds it."""
+"""The drill: applies every kind of damage to a copy, and reports which check detects it."""
 
 import shutil
 from collections.abc import Iterator
@@ -14,56 +14,56 @@ from twinledger.storage.folder.data_folder import DataFolder
 
 @dataclass(frozen=True, slots=True)
 class Exercise:
-    """One kind of damage, and what found it.
+    """One kind of damage, and the check that detected it.
 
     Attributes:
-        damage: What was done.
-        found_by: `start-up`, `audit`, or nothing.
-        code: The error's code; empty when nothing found it.
-        told: What was said.
+        damage: The damage that was applied.
+        found_by: `start-up`, `audit`, or empty if it went undetected.
+        code: The error's code; empty if it went undetected.
+        message: The error's message, or the reason why the damage is harmless.
         height: The first wrong height that the audit named, if it named one.
     """
 
     damage: Damage
     found_by: str
     code: str
-    told: str
+    message: str
     height: int | None = None
 
     @property
-    def as_it_must_be(self) -> bool:
-        """Whether it was found, or nothing rests on what was damaged."""
+    def passed(self) -> bool:
+        """Whether the damage was detected or is harmless."""
         return bool(self.found_by or self.damage.advice)
 
 
 def drill_folder(folder: Path, *, scratch: Path | None = None) -> Iterator[Exercise]:
-    """Damage copies of a stopped node's folder, one at a time; yield what found each damage.
+    """Damages copies of a stopped node's folder, one at a time, and yields each outcome.
 
     Args:
         folder: The data folder; nothing in it is changed.
-        scratch: Where to work: room for two more chains. Beside the folder when None.
+        scratch: The working directory, with room for two more chains; by default beside the folder.
 
     Raises:
-        LedgerError: DATA_IN_USE, CONFIG_INVALID; DATA_DAMAGED, when the folder is not sound.
+        LedgerError: DATA_IN_USE, CONFIG_INVALID; DATA_DAMAGED if the folder is already damaged.
         StorageFailure: the disk refused.
     """
     folder = folder.resolve()
-    with held(folder), work_folder(folder, scratch) as place:
-        yield from _drill(folder, place)
+    with held(folder), work_folder(folder, scratch) as work:
+        yield from _drill(folder, work)
 
 
-def _drill(folder: Path, place: Path) -> Iterator[Exercise]:
-    opened, damaged = place / "opened", place / "damaged"
+def _drill(folder: Path, work: Path) -> Iterator[Exercise]:
+    opened, damaged = work / "opened", work / "damaged"
     copy_folder(folder, opened)
     for damage in damages(folder, opened):
         copy_folder(folder, damaged)
         damage.do(damaged)
-        yield exercise(damage, damaged, place / "started")
+        yield exercise(damage, damaged, work / "started")
         shutil.rmtree(damaged)
 
 
 def exercise(damage: Damage, damaged: Path, started: Path) -> Exercise:
-    """Start in a copy of a damaged folder, made at `started`; audit it if that finds nothing."""
+    """Runs the start-up checks on a copy (`started`) of a damaged folder, then the audit."""
     copy_folder(damaged, started)
     try:
         with DataFolder.open(started, reserve_bytes=0) as folder:
@@ -76,4 +76,6 @@ def exercise(damage: Damage, damaged: Path, started: Path) -> Exercise:
     first = report.findings.first
     if first is None:
         return Exercise(damage, "", "", damage.advice)
-    return Exercise(damage, "audit", "DATA_DAMAGED", f"{first.record} {first.told}", first.height)
+    return Exercise(
+        damage, "audit", "DATA_DAMAGED", f"{first.record} {first.problem}", first.height
+    )

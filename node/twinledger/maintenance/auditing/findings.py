@@ -1,39 +1,39 @@
-"""What an audit finds."""
+"""The findings and the report of an audit."""
 
 import math
 from dataclasses import dataclass, field
 from typing import Final
 
 MAX_FINDINGS: Final = 100
-"""Told one by one; all are counted."""
+"""The number of findings that are listed individually; all are counted."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One thing that is not as it must be.
+    """One fault in a folder.
 
     Attributes:
-        height: The block it belongs to; None when it belongs to none.
-        store: The file or the store below the data folder: `chain`, `log`, `boot`.
-        record: What is wrong, in words.
-        key: Of a record of a store, its key there.
-        first: The first byte that is wrong, counted from 0; None when the whole is missing,
-            surplus or unreadable.
-        end: The byte after the last that is wrong.
-        told: How it is wrong, a sentence without its full stop.
+        height: The block that it belongs to; None if it belongs to none.
+        store: The file or store in the data folder, such as `chain`, `log` or `boot`.
+        record: A description of the faulty record or file.
+        problem: How it is wrong: the rest of a sentence, without a full stop.
+        key: The record's key, if it is in a store.
+        first: The offset of the first wrong byte; None if the whole record is missing, surplus or
+            unreadable.
+        end: The offset after the last wrong byte.
     """
 
     height: int | None
     store: str
     record: str
-    told: str
+    problem: str
     key: bytes | None = None
     first: int | None = None
     end: int | None = None
 
     @property
-    def where(self) -> str:
-        """The place for a person: store, key, bytes."""
+    def location(self) -> str:
+        """The store, key and bytes as text for a person."""
         parts = [self.store]
         if self.key is not None:
             parts.append(f"key {self.key.hex()}")
@@ -45,18 +45,18 @@ class Finding:
 
 @dataclass(slots=True)
 class Findings:
-    """Collects findings; keeps the first by height, and so many others."""
+    """Counts all findings, lists up to MAX_FINDINGS, and tracks the one of the lowest height."""
 
-    found: list[Finding] = field(default_factory=list)
+    listed: list[Finding] = field(default_factory=list)
     count: int = 0
     first: Finding | None = None
-    """Of the lowest height; what belongs to no height comes after all that do."""
+    """The finding of the lowest height; findings without a height rank last."""
 
     def add(self, finding: Finding) -> None:
-        """Take one more."""
+        """Adds a finding."""
         self.count += 1
-        if len(self.found) < MAX_FINDINGS:
-            self.found.append(finding)
+        if len(self.listed) < MAX_FINDINGS:
+            self.listed.append(finding)
         if self.first is None or _order(finding) < _order(self.first):
             self.first = finding
 
@@ -67,17 +67,17 @@ def _order(finding: Finding) -> float:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What an audit came to.
+    """The result of an audit.
 
     Attributes:
-        node_id: Whose folder it is; empty when the folder does not tell.
-        chain_id: Of which chain; empty likewise.
-        start: The height execution began from: 0, or that of the snapshot the log begins with.
+        node_id: The folder's node; empty if the folder does not name it.
+        chain_id: The folder's chain; empty likewise.
+        start: The height where execution began: 0, or that of the snapshot the log begins with.
         height: The last height that was executed.
-        transactions: How many were executed.
-        seconds: How long it took.
-        findings: What is wrong.
-        notes: What is not wrong but good to know, in sentences.
+        transactions: The number of executed transactions.
+        seconds: The duration of the audit.
+        findings: The faults.
+        notes: Sentences about things that are no faults but worth knowing.
     """
 
     node_id: str

@@ -1,7 +1,7 @@
-"""The book of heads held against the chain: is everything in it signed by who had to sign it?
+"""Checks the head book against the chain: every record must be signed by the right witnesses.
 
-Certificates are not derived from the log, so nothing makes them again. Each is checked by the
-witnesses that were in force before its height, and its root against the history that was executed.
+Certificates are not derived from the log, so the replay cannot reproduce them. Each is checked
+against the witnesses in force before its height, and its root against the executed history.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -39,40 +39,40 @@ _NUMBERED_BYTES: Final = 9
 _BEYOND_EVERY_KEY: Final = b"\xff"
 
 
-def head_faults(book: View, chain: ChainReader, chain_id: bytes, known: int) -> Iterator[Finding]:
-    """Yield what is wrong in a book of heads.
+def head_faults(book: View, chain: ChainReader, chain_id: bytes, applied: int) -> Iterator[Finding]:
+    """Yields the faults in a head book.
 
     Args:
         book: Its records.
-        chain: The chain as executing the log makes it.
-        chain_id: Its id.
-        known: Up to which height the node's own chain goes: it notes each change of the witnesses
-            before the block that made it.
+        chain: The chain that the replay produced.
+        chain_id: The chain's id.
+        applied: The height of the node's own chain. The node records each witness change before it
+            stores the block that made it, so the book must have all changes up to here.
 
     Raises:
-        StorageFailure: the disk gives nothing.
+        StorageFailure: the disk cannot be read.
     """
-    judge = _Judge(book, chain, chain_id)
+    checker = _BookChecker(book, chain, chain_id)
     try:
         records = list(book.scan(b"", _BEYOND_EVERY_KEY))
     except LedgerError as error:
         yield Finding(None, _STORE, "the book of heads", error.detail)
         return
     for key, record in records:
-        yield from judge.record(key, record)
-    yield from judge.missing(known, {key for key, _ in records})
+        yield from checker.record(key, record)
+    yield from checker.missing(applied, {key for key, _ in records})
 
 
 def certificate_faults(
     store: str, certificates: Iterable[bytes], chain: ChainReader, chain_id: bytes
 ) -> Iterator[Finding]:
-    """Yield which of the certificates that go with a snapshot do not hold; `store` is where."""
+    """Yields the faults in a snapshot's certificates; `store` names the snapshot in findings."""
     certifiers = {change.size: change.certifier for change in set_changes(chain)}
     for raw in certificates:
         size = size_of(raw)
         if size not in certifiers:
-            told = "is of a block that changed no witnesses"
-            yield Finding(size - 1, store, f"certificate of size {size}", told)
+            problem = "is of a block that changed no witnesses"
+            yield Finding(size - 1, store, f"certificate of size {size}", problem)
             continue
         try:
             check_certified(raw, certifiers[size], chain, chain_id)
@@ -80,8 +80,8 @@ def certificate_faults(
             yield Finding(size - 1, store, f"certificate of size {size}", error.detail)
 
 
-class _Judge:
-    """Judges the records of one book."""
+class _BookChecker:
+    """Checks the records of one head book."""
 
     def __init__(self, book: View, chain: ChainReader, chain_id: bytes) -> None:
         self._book, self._chain, self._chain_id = book, chain, chain_id
@@ -95,21 +95,21 @@ class _Judge:
         }
 
     def record(self, key: bytes, record: bytes) -> Iterator[Finding]:
-        """What is wrong with one record."""
-        words, height = name_head_record(key), None
+        """Yields the fault in one record, if it has one."""
+        description, height = name_head_record(key), None
         try:
             check_record(key, record)
             height = self._height(key, record)
             self._kinds[key[:1]](key, record)
         except LedgerError as error:
-            if error.code is not Code.HEIGHT_NOT_REACHED:  # beyond what was executed here
-                yield Finding(height, _STORE, words, error.detail, key)
+            if error.code is not Code.HEIGHT_NOT_REACHED:  # beyond the replayed height
+                yield Finding(height, _STORE, description, error.detail, key)
 
-    def missing(self, known: int, keys: set[bytes]) -> Iterator[Finding]:
-        """What must be in the book and is not."""
+    def missing(self, applied: int, keys: set[bytes]) -> Iterator[Finding]:
+        """Yields a finding for each required record that the book lacks."""
         certified = self._certified()
         for size, change in self._changes.items():
-            if change.height <= known and members_key(change.height) not in keys:
+            if change.height <= applied and members_key(change.height) not in keys:
                 key = members_key(change.height)
                 yield Finding(change.height, _STORE, name_head_record(key), "is missing", key)
             if self._opening() < size < certified and change_key(size) not in keys:
@@ -117,22 +117,22 @@ class _Judge:
                 yield Finding(change.height, _STORE, name_head_record(key), "is missing", key)
 
     def _certified(self) -> int:
-        """The size of the newest certificate, when it is of the epoch that execution reached.
+        """Returns the newest certificate's size, or 0 if it is not of the replay's last epoch.
 
-        While it is of a later one the block that opened that was not reached: a recovery may stand
-        for whatever is not in the book.
+        A certificate of a later epoch means that the replay did not reach that epoch's opening
+        block. The recovery may then replace any certificate that the book lacks.
         """
         newest = self._book.get(NEWEST_KEY)
         try:
             head = None if newest is None else head_of(newest)
         except LedgerError:
-            return 0  # told of already
+            return 0  # already reported
         reached = self._chain.consortium_at(self._chain.applied_height or 0)
         origin = origin_of(self._chain_id, Consortium.decode(reached).epoch)
         return head.size if head is not None and head.origin == origin else 0
 
     def _opening(self) -> int:
-        """The size at which the epoch was opened: a recovery stands for what was certified then."""
+        """Returns the size at which the epoch opened; the recovery covers certificates up to it."""
         changes = self._changes.values()
         opened = [each.size for each in changes if each.before.epoch != each.after.epoch]
         return max(opened, default=0)
@@ -151,8 +151,8 @@ class _Judge:
         if height > (self._chain.applied_height or 0):
             raise LedgerError(Code.HEIGHT_NOT_REACHED, f"size {size}")
         change = self._changes.get(size)
-        before = Consortium.decode(self._chain.consortium_at(height))
-        certifier = change.certifier if change else before
+        previous = Consortium.decode(self._chain.consortium_at(height))
+        certifier = change.certifier if change else previous
         check_certified(record, certifier, self._chain, self._chain_id)
 
     def _change(self, key: bytes, record: bytes) -> None:
@@ -177,7 +177,7 @@ class _Judge:
         check_cosignature(key[1:], head.checkpoint, head.cosignature)
 
     def _evidence(self, key: bytes, record: bytes) -> None:
-        """Of any epoch that there was."""
+        """Checks a piece of evidence, which may be of any epoch so far."""
         newest = Consortium.decode(self._chain.consortium_at(self._chain.applied_height or 0))
         for epoch in range(newest.epoch):
             with suppress(LedgerError):
@@ -187,7 +187,7 @@ class _Judge:
 
 
 def mark_faults(path: Path, chain: ChainReader, chain_id: bytes) -> Iterator[Finding]:
-    """Yield what is wrong with the mark of what this node signed.
+    """Yields the faults in the head mark, which records the newest head that this node signed.
 
     Raises:
         StorageFailure: the disk gives nothing.
@@ -203,16 +203,17 @@ def mark_faults(path: Path, chain: ChainReader, chain_id: bytes) -> Iterator[Fin
     signed = mark.mark
     if not 0 < signed.size <= (chain.applied_height or 0) + 1:
         return
-    # Of the epoch that its newest block is of: what an earlier one signed above the fork is gone.
+    # Compare only within the block's epoch: heads that an earlier epoch signed above the fork were
+    # discarded.
     epoch = Consortium.decode(chain.consortium_at(signed.size - 1)).epoch
-    known = signed.origin == origin_of(chain_id, epoch)
-    if known and signed.root != root(chain.trees, signed.size):
-        told = "is of another history than the log's"
-        yield Finding(signed.size - 1, "head.mark", "the newest signed head", told)
+    same_epoch = signed.origin == origin_of(chain_id, epoch)
+    if same_epoch and signed.root != root(chain.trees, signed.size):
+        problem = "is of another history than the log's"
+        yield Finding(signed.size - 1, "head.mark", "the newest signed head", problem)
 
 
 def name_head_record(key: bytes) -> str:
-    """What a record of the book is, in words."""
+    """Returns a description of a record in the head book."""
     kind = key[:1]
     if kind == NEWEST_KEY:
         return "newest certificate"

@@ -1,7 +1,7 @@
-"""Executing a log again, into a scratch chain of its own.
+"""Executes a log again, into a scratch chain.
 
-The scratch chain is written by the same code that wrote the node's, so that whatever a block leads
-to is in it: headers, receipts, state, trees and indexes, and what may yet be added to them.
+The same code writes the scratch chain and the node's, so it contains everything that blocks
+produce: headers, receipts, state, trees, indexes, and whatever is added later.
 """
 
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ from twinledger.storage.snapshots.install import install_chain
 
 _CACHE_BYTES: Final = 32 << 20
 _AHEAD: Final = 32
-"""Blocks whose signatures are being checked before they are executed."""
+"""The number of blocks whose signatures are checked ahead of their execution."""
 
 
 @dataclass(slots=True)
@@ -36,7 +36,7 @@ class Replay:
     database: Database
     """The scratch chain's records, to compare."""
     written: Database
-    """Which block last wrote each key of the state: height u64."""
+    """The height (u64) that last wrote each state key."""
     checks: Executor
     start: int = 0
     """The height that execution began from."""
@@ -47,7 +47,7 @@ class Replay:
     def create(
         cls, folder: Path, genesis: Genesis, kept_heights: int, checks: Executor
     ) -> "Replay":
-        """Begin with the block of genesis, in a folder that is there.
+        """Returns a replay that starts with the genesis block, in an existing folder.
 
         Raises:
             StorageFailure: the disk refused.
@@ -56,7 +56,7 @@ class Replay:
         written = _new_database(folder / "written")
         chain = ChainStore(database, NoBodies(), kept_heights)
         replay = cls(genesis, chain, database, written, checks)
-        replay._take(genesis_block(genesis))
+        replay._apply(genesis_block(genesis))
         return replay
 
     @classmethod
@@ -68,7 +68,7 @@ class Replay:
         kept_heights: int,
         checks: Executor,
     ) -> "Replay":
-        """Begin with a snapshot, which is verified but for its head.
+        """Returns a replay that starts at a snapshot, which is verified except for its head.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
@@ -88,10 +88,10 @@ class Replay:
         return self.chain.applied_height or 0
 
     def run(self, entries: Iterator[Entry]) -> Iterator[int]:
-        """Execute entries; yield the height after each.
+        """Executes entries and yields the heights reached.
 
         Raises:
-            LedgerError: what reading the entries raises, after those before it were executed.
+            LedgerError: an error from reading the entries, after the earlier ones were executed.
         """
         try:
             for entry in entries:
@@ -104,12 +104,12 @@ class Replay:
         yield self.height
 
     def close(self) -> None:
-        """Close the scratch stores."""
+        """Closes the scratch stores."""
         self.chain.close()
         self.written.close()
 
     def _prepared(self, entry: Entry) -> tuple[Block, list[Future[Prepared]]]:
-        """Begin preparing by the limits of now; execution does it again if they change."""
+        """Starts preparing a block under the current limits; execution redoes it if they change."""
         block = Block.of(entry)
         limits, chain_id = limits_of(self.chain), self.genesis.chain_id
         transactions = block.within(limits)
@@ -120,10 +120,10 @@ class Replay:
         prepared = [future.result() for future in futures]
         parent = Parent.of(self.chain.header(self.height))
         self.transactions += len(block.within(limits_of(self.chain)))
-        self._take(step(parent, self.chain, block, self.genesis.chain_id, prepared=prepared))
+        self._apply(step(parent, self.chain, block, self.genesis.chain_id, prepared=prepared))
         return self.height
 
-    def _take(self, execution: Execution) -> None:
+    def _apply(self, execution: Execution) -> None:
         self.chain.apply(execution)
         height = execution.header.height.to_bytes(8, "big")
         self.written.write([(key, height) for key in execution.writes], sync=False)

@@ -1,10 +1,11 @@
-"""What a node's chain may have that executing from a snapshot does not lead to, and the reverse.
+"""The allowed differences between a node's chain and a replay that starts at a snapshot.
 
-A node that has let old blocks go, or has come on by a snapshot itself, is audited from its newest
-snapshot on. What older blocks left in its chain is not made again then: it may be there. Pages of
-the trees are named by the blocks that wrote them, so older ones differ wherever a tree was made
-anew: the newest trees are held against their roots instead, and in what later blocks wrote, every
-older page counts as written by the block it was begun from.
+A node that has pruned old blocks, or caught up by a snapshot, is audited from its newest snapshot.
+The replay does not reproduce the records of older blocks, so the node may have them.
+
+Tree pages are named by the height that wrote them, so older pages differ wherever a tree was
+rebuilt. Instead, the newest trees are checked against their roots; and in the pages that later
+blocks wrote, a reference to any older page counts as one to the start height.
 """
 
 from collections.abc import Iterator
@@ -38,12 +39,12 @@ _OF_TREES = (_PAGE, _STALE)
 
 @dataclass(frozen=True, slots=True)
 class Tolerance:
-    """Judges single records.
+    """Decides whether the difference in a single record is allowed.
 
     Attributes:
-        expected: The chain that was made again.
-        start: The height it was begun from; 0 for genesis.
-        receipts_from: The oldest height whose receipts the node says it keeps.
+        expected: The chain that the replay produced.
+        start: The height where the replay began; 0 for genesis.
+        receipts_from: The oldest height whose receipts the node claims to keep.
     """
 
     expected: View
@@ -51,11 +52,11 @@ class Tolerance:
     receipts_from: int
 
     def allows(self, key: bytes, value: bytes | None, record: bytes | None) -> bool:
-        """Whether a difference is none: what must be there and what is, None for nothing."""
+        """Returns whether the node may have `record` where `value` is expected; None is absent."""
         kind, height = key[:1], name_record(key, value or record or b"").height
         old = height is not None and height <= self.start
         if key == RECEIPTS_FROM_KEY:
-            return True  # what it says is held against the receipts themselves
+            return True  # the audit checks this record against the receipts themselves
         if kind == b"r":
             return self._receipts(height or 0, value, record)
         if self.start == 0:
@@ -65,7 +66,7 @@ class Tolerance:
         return kind in _OF_TREES or key == OLDEST_KEY or (old and value is None and kind in b"to")
 
     def _renamed(self, kind: bytes, record: bytes | None) -> object:
-        """What a block wrote of the trees, older pages being named by the start."""
+        """Returns a tree record with the heights of older pages replaced by the start height."""
         if record is None:
             return None
         try:
@@ -73,7 +74,7 @@ class Tolerance:
                 return Page.decode(record).renamed(self._height)
             return sorted(map(self._key, decode_list(record)))
         except LedgerError:
-            return record  # neither: it equals nothing
+            return record  # undecodable, so it equals no decoded record
 
     def _key(self, key: bytes) -> bytes:
         page = read_page_key(key)
@@ -97,7 +98,7 @@ class Tolerance:
 
 
 def _same_refusals(record: bytes, other: bytes) -> bool:
-    """Whether they are of the same transactions: another version may have found other reasons."""
+    """Returns whether the same transactions were refused; the reasons may differ by version."""
     try:
         one, two = (decode_refusals(decode_receipts(each)[1]) for each in (record, other))
     except LedgerError:
@@ -105,13 +106,13 @@ def _same_refusals(record: bytes, other: bytes) -> bool:
     return [each.index for each in one] == [each.index for each in two]
 
 
-def tree_faults(expected: View, found: View, height: int) -> Iterator[Finding]:
-    """Hold the trees that a node has against the state that must be in them.
+def tree_faults(expected: View, actual: View, height: int) -> Iterator[Finding]:
+    """Checks a node's trees against the expected state.
 
     Yields a finding for each key whose proof does not lead to the root.
     """
     state = ChainReader(expected, NoBodies(), PageCache())
-    proofs = ChainProofs(ChainReader(found, NoBodies(), PageCache()))
+    proofs = ChainProofs(ChainReader(actual, NoBodies(), PageCache()))
     for key, _ in state.scan(b""):
         try:
             position = leaf_position(key, Code.DATA_DAMAGED)

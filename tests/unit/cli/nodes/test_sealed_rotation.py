@@ -116,7 +116,7 @@ def test_a_node_s_certificate_is_rotated_by_an_admin_with_another_passphrase(
 def test_a_node_s_witness_and_log_keys_are_sealed_as_those_before(
     talk: Run, node: FakeNode, config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(signing, "_TAKEN_SECONDS", 0.0)
+    monkeypatch.setattr(signing, "_IN_USE_SECONDS", 0.0)
     rotate = ("node", "rotate-key", "--config", config, "--witness", "--log", "--unverified")
     done = talk(*rotate, text=f"{ADMIN}\n{NODE}\n")
     assert done.exit_code == 0, done.output

@@ -27,7 +27,7 @@ def chains(**other: list[BlockContents]) -> dict[str, NodeChain]:
 def test_a_clean_run_is_clean() -> None:
     result = tally(IDS, chains())
     assert result.clean
-    assert (result.acknowledged, result.found, result.updates) == (6, 6, 6)
+    assert (result.acknowledged, result.confirmed, result.updates) == (6, 6, 6)
     assert not result.lost
     assert not result.duplicated
 
@@ -37,7 +37,7 @@ def test_one_transaction_hidden_on_one_node_is_lost(hidden: bytes, node: str) ->
     kept = [[], *([id_ for id_ in half if id_ != hidden] for half in (IDS[:3], IDS[3:]))]
     result = tally(IDS, chains(**{node: blocks(*kept)}))
     assert result.lost == {hidden}
-    assert result.found == 5
+    assert result.confirmed == 5
     assert not result.clean
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from twinledger.demos.water.timeline import Timeline
+from twinledger.demos.water.outage import Timeline
 
 
 def test_the_time_without_a_leader_runs_from_the_kill_to_the_next_leader() -> None:

@@ -92,7 +92,7 @@ def test_a_folder_in_the_place_of_a_file_is_found(name: str, folder: Path) -> No
     (folder / name).mkdir()
     first = found(audit_folder(folder))
     assert first.store == name
-    assert first.told == "cannot be read: Is a directory"
+    assert first.problem == "cannot be read: Is a directory"
 
 
 @pytest.mark.parametrize("place", ["", "chain", "not/there"])
@@ -135,7 +135,7 @@ def test_a_surplus_record_is_found(folder: Path) -> None:
     edit(folder, "chain", transaction_key(bytes(32)), lambda _: bytes(12))
     report = audit_folder(folder)
     assert report.findings.count == 1
-    assert "surplus" in found(report).told
+    assert "surplus" in found(report).problem
 
 
 def test_a_state_value_is_named_with_the_block_that_wrote_it(folder: Path) -> None:
@@ -161,7 +161,7 @@ def test_a_chain_damaged_below_a_damaged_log_is_named_first(folder: Path) -> Non
 
 def test_a_chain_that_says_it_is_higher_than_its_log_is_found(folder: Path) -> None:
     edit(folder, "chain", APPLIED_KEY, lambda _: encode_height(150))
-    told = found(audit_folder(folder)).told
+    told = found(audit_folder(folder)).problem
     assert "says it is of height 150, but the log ends at 101" in told
 
 
@@ -191,7 +191,7 @@ def test_a_table_damaged_on_the_disk_is_found(folder: Path, place: float) -> Non
     Chain.open(folder).close()  # what was in LevelDB's log comes into a table
     path = max((folder / "chain").glob("*.ldb"), key=lambda table: table.stat().st_size)
     flip_bit(path, int(path.stat().st_size * place))
-    assert "cannot be read" in found(audit_folder(folder)).told
+    assert "cannot be read" in found(audit_folder(folder)).problem
 
 
 def test_whatever_the_state_kept_it_is_the_same_chain(tmp_path: Path) -> None:

@@ -76,7 +76,7 @@ def folder(whole: Path, tmp_path: Path) -> Path:
 
 def test_it_is_sound_and_says_where_it_began(folder: Path) -> None:
     report = audit_folder(folder)
-    assert report.sound, report.findings.found[:5]
+    assert report.sound, report.findings.listed[:5]
     assert (report.start, report.height) == (100, 140)
     assert "from height 100 on" in report.notes[0]
 
@@ -120,7 +120,7 @@ def test_what_the_node_keeps_of_older_heights_is_held_against_its_blocks(
     edit(folder, "chain", recent[0], change)
     report = audit_folder(folder)
     assert not report.sound
-    assert report.findings.count == 1, report.findings.found
+    assert report.findings.count == 1, report.findings.listed
 
 
 def test_a_damaged_log_is_named(folder: Path) -> None:
@@ -130,7 +130,7 @@ def test_a_damaged_log_is_named(folder: Path) -> None:
 
 def test_without_its_snapshot_it_cannot_be_audited(folder: Path) -> None:
     shutil.rmtree(folder / "snapshots")
-    assert "is missing" in found(audit_folder(folder)).told
+    assert "is missing" in found(audit_folder(folder)).problem
 
 
 def test_another_chain_s_snapshot_is_not_begun_with(folder: Path, tmp_path: Path) -> None:

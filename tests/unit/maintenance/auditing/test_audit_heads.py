@@ -75,7 +75,7 @@ def folder(sound_heads: Path, tmp_path: Path) -> Path:
 
 def test_a_sound_book_of_heads_passes(folder: Path) -> None:
     report = audit_folder(folder)
-    assert report.sound, report.findings.found
+    assert report.sound, report.findings.listed
 
 
 def other_signature(raw: bytes) -> bytes:
@@ -150,14 +150,14 @@ def test_every_kind_of_damage_to_what_was_signed_is_found_or_nothing_rests_on_it
     mine = ("heads", "head.mark", "certificates of a snapshot")
     done = list[str]()
     for number, damage in enumerate(damages(sound_heads, tmp_path / "opened")):
-        if not damage.what.startswith(mine):
+        if not damage.target.startswith(mine):
             continue
         damaged = tmp_path / f"damaged-{number}"
         copy_folder(sound_heads, damaged)
         damage.do(damaged)
         told = exercise(damage, damaged, tmp_path / "started")
-        assert told.as_it_must_be, damage
-        done.append(f"{damage.what}, {damage.change}")
+        assert told.passed, damage
+        done.append(f"{damage.target}, {damage.change}")
     for what in (
         "newest certificate",
         "certificate of the change",

@@ -104,7 +104,7 @@ def folder(recovered: Path, tmp_path: Path) -> Path:
 
 def test_a_recovered_chain_passes_from_genesis_on(folder: Path) -> None:
     report = audit_folder(folder)
-    assert report.sound, report.findings.found
+    assert report.sound, report.findings.listed
     assert (report.start, report.height) == (0, HEIGHT)
 
 

@@ -45,10 +45,10 @@ def test_damage_to_the_smallest_tables_is_found(tmp_path: Path) -> None:
     Chain.create(folder).close()
     Chain.open(folder).close()  # LevelDB makes tables of its logs when it opens
     copy_folder(folder, opened)
-    tables = [each for each in damages(folder, opened) if each.what.endswith("*.ldb")]
-    assert "log/*.ldb" in {each.what for each in tables}
+    tables = [each for each in damages(folder, opened) if each.target.endswith("*.ldb")]
+    assert "log/*.ldb" in {each.target for each in tables}
     for damage in tables:
         copy_folder(folder, damaged)
         damage.do(damaged)
-        assert exercise(damage, damaged, tmp_path / "started").found_by, damage.what
+        assert exercise(damage, damaged, tmp_path / "started").found_by, damage.target
         shutil.rmtree(damaged)
