@@ -25,7 +25,7 @@ DAMAGE: dict[str, Any] = {
     "spares": 0,
 }
 
-START_AGAIN = "self._agenda.after(1_000, self.start, process)"
+START_AGAIN = "self._scheduler.after(1_000, self.start, process)"
 
 
 def lived(seed: int, nodes: int = 5, events: int = 4_000, **knobs: Any) -> World:
