@@ -28,7 +28,7 @@ from scripts.benchmark.links import Links
 from scripts.benchmark.main import machine
 from twinledger.client import Ledger, connect
 from twinledger.client.operations import create_twin, increment_property, update_twin
-from twinledger.client.reading.light import FRESH_SECONDS
+from twinledger.client.reading.light_client import FRESH_SECONDS
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import NodeEntry

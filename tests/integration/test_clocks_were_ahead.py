@@ -12,9 +12,7 @@ from tests.unit.client import clock
 from tests.unit.ledger.refusals import only_refused
 from twinledger.client import Code, connect
 from twinledger.client import operations as op
-from twinledger.client.connection import read_tokens
-from twinledger.client.reading import light
-from twinledger.client.sending import ledger_time
+from twinledger.client.connection import ledger_time, read_tokens
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 
@@ -60,7 +58,7 @@ def test_writes_go_on_after_the_clocks_of_all_nodes_were_a_month_ahead(
         process.start(shifted_clock.PROGRAM)
     try:
         with monkeypatch.context() as ahead:
-            for module in (read_tokens, ledger_time, light):
+            for module in (read_tokens, ledger_time, light_client):
                 clock.put_into(module, ahead).put_forward(MONTH_S)
             asyncio.run(net.up())
             before_us = asyncio.run(write("pump-1"))

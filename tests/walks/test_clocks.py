@@ -12,7 +12,7 @@ from tests.unit.ledger.refusals import refused
 from tests.walks.simulated import SimulatedWorld, Site, simulated
 from twinledger.client import Code, Identity, connect
 from twinledger.client import operations as op
-from twinledger.client.reading.light import OLD_SECONDS, signed_at_s
+from twinledger.client.reading.light_client import OLD_SECONDS, signed_at_s
 
 DAY_S = 86_400
 YEAR_S = 365 * DAY_S

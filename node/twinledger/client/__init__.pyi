@@ -10,9 +10,9 @@ from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.ledger import Ledger as Ledger
-from twinledger.client.operating import Leadership as Leadership
-from twinledger.client.operating import OperatedNode as OperatedNode
-from twinledger.client.operating import ShutOut as ShutOut
+from twinledger.client.operated_node import Leadership as Leadership
+from twinledger.client.operated_node import OperatedNode as OperatedNode
+from twinledger.client.operated_node import ShutOut as ShutOut
 from twinledger.client.operations import Change as Change
 from twinledger.client.operations import Operation as Operation
 from twinledger.client.proofs import Proof as Proof
@@ -51,7 +51,7 @@ from twinledger.credentials.identity import Identity as Identity
 from twinledger.credentials.profile import Profile as Profile
 from twinledger.credentials.profile import TrustedNode as TrustedNode
 from twinledger.ledger.canonical import Timestamp as Timestamp
-from twinledger.ledger.catalogue.codes import Code as Code
+from twinledger.ledger.errors import Code as Code
 from twinledger.ledger.errors import LedgerError as LedgerError
 from twinledger.ledger.names import Section as Section
 from twinledger.ledger.receipt import Event as Event

@@ -4,8 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from twinledger.client import operations as build
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2
 

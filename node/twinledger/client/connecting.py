@@ -7,24 +7,23 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
+from twinledger.client.connection.all_members import ask_all
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
 from twinledger.client.connection.failures import MISTAKEN, RETRYABLE
+from twinledger.client.connection.ledger_time import LIFETIME_US
 from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
-from twinledger.client.connection.polling import ask_all
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.connection.session import TIMEOUT_SECONDS, Session
 from twinledger.client.ledger import Ledger
 from twinledger.client.reading.head_file import HeadFile
-from twinledger.client.reading.light import Light
+from twinledger.client.reading.light_client import Light
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.single_node import ask_consortium
 from twinledger.client.reading.verified_reads import VerifiedReads
-from twinledger.client.sending.ledger_time import LIFETIME_US
 from twinledger.consortium.members import Consortium
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile, TrustedNode
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
 

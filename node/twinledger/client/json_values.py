@@ -18,8 +18,7 @@ from typing import Any, Final
 
 from twinledger.client.wire import PropertyValue
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 
 _BYTES: Final = "$bytes"
 _TIME: Final = "$time_us"

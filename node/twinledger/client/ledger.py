@@ -8,13 +8,13 @@ from twinledger.client.access import Access
 from twinledger.client.connection.nodes import Node
 from twinledger.client.connection.session import Session, receipt_of
 from twinledger.client.identities import Identities
-from twinledger.client.operating import OperatedNode
+from twinledger.client.operated_node import OperatedNode
 from twinledger.client.operations import Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead, verified
 from twinledger.client.reading.agreement import executed_height
 from twinledger.client.reading.reads import Reads
 from twinledger.client.reading.single_node import read_evidence, read_status
-from twinledger.client.reading.truncation import naming_truncation
+from twinledger.client.reading.truncated_head import naming_truncation
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
@@ -30,8 +30,7 @@ from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.v1 import ledger_service_pb2
 

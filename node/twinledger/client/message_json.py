@@ -5,8 +5,7 @@ from typing import Any
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 
 
 def message_to_json(message: Message) -> dict[str, Any]:

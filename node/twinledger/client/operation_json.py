@@ -21,8 +21,7 @@ from twinledger.client.json_values import value_from_json, value_to_json
 from twinledger.client.message_json import fill_from_json, message_to_json
 from twinledger.client.operations import Change, Operation
 from twinledger.client.wire import from_message
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
 from twinledger.v1 import operation_pb2

@@ -12,8 +12,7 @@ from typing import Any
 
 from twinledger.client.wire import request
 from twinledger.files import durable
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed_transactions

@@ -15,8 +15,7 @@ from google.protobuf.message import Message
 
 from twinledger.ledger import values
 from twinledger.ledger.canonical import MAX_DEPTH, Timestamp
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.v1 import value_pb2
 

@@ -7,7 +7,7 @@ import pytest
 
 from tests.unit.client.fake_node import FakeLedger, FakeNode
 from twinledger.client import Identity
-from twinledger.client.reading import light
+from twinledger.client.reading import light_client
 
 Nodes = Callable[[int], list[FakeNode]]
 
@@ -15,7 +15,7 @@ Nodes = Callable[[int], list[FakeNode]]
 @pytest.fixture(autouse=True)
 def _no_head_is_old(monkeypatch: pytest.MonkeyPatch) -> None:
     """Chains in memory are signed at a time of their own."""
-    monkeypatch.setattr(light, "OLD_SECONDS", math.inf)
+    monkeypatch.setattr(light_client, "OLD_SECONDS", math.inf)
 
 
 @pytest.fixture

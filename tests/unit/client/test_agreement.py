@@ -14,8 +14,8 @@ from tests.unit.ledger.refusals import refused
 from twinledger.client import Identity, Ledger, connect, connecting
 from twinledger.client.connection import attempts
 from twinledger.client.connection import session as session_module
+from twinledger.client.connection.all_members import Agreed, ask_all
 from twinledger.client.connection.nodes import Endpoint, Node, Nodes, needed
-from twinledger.client.connection.polling import Agreed, ask_all
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import agreement, verified_reads

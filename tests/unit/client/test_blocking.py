@@ -34,7 +34,7 @@ from twinledger.client.blocking.generated import (
     SyncTwins,
 )
 from twinledger.client.identities import Identities
-from twinledger.client.operating import OperatedNode
+from twinledger.client.operated_node import OperatedNode
 from twinledger.client.twins import Twins
 
 PAIRS = [

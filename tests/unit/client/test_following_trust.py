@@ -15,7 +15,7 @@ from tests.unit.execution.chain import START_US, member
 from tests.unit.ledger.refusals import refused
 from tests.unit.proofs.world import World
 from twinledger.client import Code, Profile, TrustedNode, connect
-from twinledger.client.reading import light as light_module
+from twinledger.client.reading import light_client
 from twinledger.consortium.nodes import NodeCertificate
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.names import MemberName
@@ -65,7 +65,7 @@ class Case:
 
 @pytest.fixture
 def case(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Case]:
-    monkeypatch.setattr(light_module, "FRESH_SECONDS", 0.0)
+    monkeypatch.setattr(light_client, "FRESH_SECONDS", 0.0)
     own, world = credential("maker-1"), World()
     node = ProvingNode(world, shown=[own])
     rotate(world, node.address, own.certificate)

@@ -14,8 +14,8 @@ from tests.unit.client.looped import looped
 from tests.unit.client.proving_node import ProvingNode
 from tests.unit.proofs.test_light import grown
 from twinledger.client import Identity, Profile, TrustedNode, connect, connecting, operations
-from twinledger.client.sending import ledger_time
-from twinledger.client.sending.ledger_time import LIFETIME_US, LedgerTime
+from twinledger.client.connection import ledger_time
+from twinledger.client.connection.ledger_time import LIFETIME_US, LedgerTime
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
 
 SECOND_US = 1_000_000

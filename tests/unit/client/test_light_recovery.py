@@ -7,15 +7,15 @@ import pytest
 
 from tests.unit.client.looped import looped
 from tests.unit.client.proving_node import ProvingNode
-from tests.unit.client.test_light import profile_of
-from tests.unit.client.test_light import proof as proof_of_head
+from tests.unit.client.test_light_client import profile_of
+from tests.unit.client.test_light_client import proof as proof_of_head
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import set_, update
 from tests.unit.proofs.cases import recovered_world, until_the_second_change
 from tests.unit.proofs.world import World
 from twinledger.client import Code, connect, proofs
 from twinledger.client.proofs import TrustedHead
-from twinledger.client.reading import light as light_module
+from twinledger.client.reading import light_client
 from twinledger.client.reading.head_file import HeadFile
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -27,7 +27,7 @@ SIGNED = "maker/admin, plant/admin, regulator/admin signed that nothing newer wa
 @pytest.fixture(autouse=True)
 def _no_head_is_young(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every read asks for the head."""
-    monkeypatch.setattr(light_module, "FRESH_SECONDS", 0.0)
+    monkeypatch.setattr(light_client, "FRESH_SECONDS", 0.0)
 
 
 @pytest.fixture

@@ -27,7 +27,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.connection import attempts, session
-from twinledger.client.reading import following
+from twinledger.client.reading import streams
 from twinledger.v1 import ledger_service_pb2 as pb
 
 A_THOUSAND_YEARS_US = 1000 * 365 * 86_400 * 1_000_000
@@ -202,7 +202,7 @@ class Boasting(FakeNode):
 async def test_a_stream_that_one_node_keeps_silent_goes_on_at_the_next(
     nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch, read: Callable[[Ledger], Any]
 ) -> None:
-    monkeypatch.setattr(following, "_SILENT_SECONDS", 1.0)
+    monkeypatch.setattr(streams, "_SILENT_SECONDS", 1.0)
     liar, honest = nodes(2)
     async with connected(honest, identity=identity) as ledger:
         await ledger.twins.update("pump-7", set={"flow": 13.0})
@@ -216,7 +216,7 @@ async def test_a_stream_that_one_node_keeps_silent_goes_on_at_the_next(
 async def test_a_quiet_stream_does_not_bear_out_what_another_node_refused(
     nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch, read: Callable[[Ledger], Any]
 ) -> None:
-    monkeypatch.setattr(following, "_SILENT_SECONDS", 1.0)
+    monkeypatch.setattr(streams, "_SILENT_SECONDS", 1.0)
     liar, honest = nodes(2)
     async with connected(liar, honest, identity=identity) as ledger:
         await ledger.twins.update("pump-7", set={"flow": 13.0})

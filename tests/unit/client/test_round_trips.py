@@ -17,7 +17,7 @@ from tests.unit.client.proving_node import ProvingNode
 from tests.unit.client.test_following_trust import rotate
 from tests.unit.proofs.test_light import grown
 from twinledger.client import Profile, TrustedNode, connect
-from twinledger.client.reading import light as light_module
+from twinledger.client.reading import light_client
 from twinledger.v1 import ledger_service_pb2 as pb
 
 
@@ -69,7 +69,7 @@ async def test_a_first_read_waits_for_two_answers_and_each_later_one_for_one(
     far: FarNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With TCP, TLS and HTTP/2 that makes five round trips for `twin get`."""
-    monkeypatch.setattr(light_module, "FRESH_SECONDS", 0.0)
+    monkeypatch.setattr(light_client, "FRESH_SECONDS", 0.0)
     async with connect(profile=far.profile) as ledger:
         # Neither is answered before both were asked.
         assert sorted(far.calls) == ["GetConsortium", "Prove"]
@@ -84,7 +84,7 @@ async def test_a_first_read_waits_for_two_answers_and_each_later_one_for_one(
 async def test_reads_that_wait_together_take_one_head_however_long_that_takes(
     far: FarNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    now = clock.put_into(light_module, monkeypatch)
+    now = clock.put_into(light_client, monkeypatch)
     answer: Callable[[pb.ProveRequest], pb.ProveResponse] = far.truth
 
     def late(request: pb.ProveRequest) -> pb.ProveResponse:

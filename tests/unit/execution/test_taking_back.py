@@ -8,7 +8,7 @@ import pytest
 
 from tests.unit.execution.chain import START_US, Chain, member, signer
 from twinledger.client import operations
-from twinledger.client.sending.ledger_time import LIFETIME_US
+from twinledger.client.connection.ledger_time import LIFETIME_US
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.governance.changes import AdmitMember, Change, ChangeRules
 from twinledger.consortium.governance.plan import ground_of
@@ -16,12 +16,7 @@ from twinledger.consortium.governance.proposals import count, find_proposal
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.kind import JOIN_FILE_BYTES_MAX
-from twinledger.consortium.rules import (
-    DEFAULT_RULES,
-    MEMBERS_MAX,
-    RULE_RANGES,
-    Rules,
-)
+from twinledger.consortium.rules import DEFAULT_RULES, MEMBERS_MAX, RULE_RANGES, Rules
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.keys import SIGNATURE_SIZE
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits

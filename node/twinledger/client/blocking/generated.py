@@ -16,7 +16,7 @@ from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.identities import Identities
 from twinledger.client.ledger import WINDOW, Ledger
-from twinledger.client.operating import Leadership, OperatedNode, ShutOut
+from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.records.access import Explanation, TwinPolicy

@@ -26,8 +26,7 @@ from twinledger.client.connection.failures import (
     from_answer,
 )
 from twinledger.client.connection.nodes import Node, Nodes
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 
 Answer = TypeVar("Answer")
 

@@ -22,8 +22,7 @@ from google.protobuf.message import DecodeError
 from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
 
 if TYPE_CHECKING:

@@ -13,8 +13,7 @@ from twinledger.credentials.certificates import fingerprint
 from twinledger.credentials.channels import is_connected, open_channel
 from twinledger.credentials.diagnosis import diagnose
 from twinledger.credentials.profile import Profile
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub

@@ -5,20 +5,19 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
+from twinledger.client.connection.all_members import confirmed_height
 from twinledger.client.connection.attempts import LATE_SECONDS, Attempts, Deadline
 from twinledger.client.connection.failures import Expired, Rejected
+from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.nodes import Node, Nodes
-from twinledger.client.connection.polling import confirmed_height
 from twinledger.client.connection.seen import Seen
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
-from twinledger.client.sending.ledger_time import LedgerTime
 from twinledger.client.sending.transactions import SignedTransaction, sign_transaction
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger import names
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import Signer
 from twinledger.v1 import ledger_service_pb2
 

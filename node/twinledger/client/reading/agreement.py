@@ -12,13 +12,12 @@ from typing import Final, TypeVar
 
 import grpc.aio
 
+from twinledger.client.connection.all_members import Agreed, ask_all, confirmed_height
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import end_if_cancelled
 from twinledger.client.connection.nodes import Node, needed
-from twinledger.client.connection.polling import Agreed, ask_all, confirmed_height
 from twinledger.client.connection.session import Session
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
 
 Answer = TypeVar("Answer")

@@ -12,8 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from twinledger.files.user_files import errors_naming, replace_file
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.verify import trusted_head
 

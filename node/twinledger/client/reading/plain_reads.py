@@ -9,7 +9,7 @@ from typing import Final
 from twinledger.client import wire
 from twinledger.client.connection.nodes import Node
 from twinledger.client.connection.session import Session, Settle
-from twinledger.client.reading import following
+from twinledger.client.reading import streams
 from twinledger.client.reading.single_node import read_block, read_consortium, read_proposals
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
@@ -18,8 +18,7 @@ from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
 
@@ -91,8 +90,8 @@ class PlainReads:
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Updates as they happen."""
-        begin = after or await following.newest(self._session)
-        async for update in following.watch(self._session, twin_ids, prefix, begin):
+        begin = after or await streams.newest(self._session)
+        async for update in streams.watch(self._session, twin_ids, prefix, begin):
             yield update
 
     async def transaction(
@@ -118,7 +117,7 @@ class PlainReads:
 
     async def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block, None]:
         """Blocks in order."""
-        async for message in following.blocks(self._session, from_height, to_height):
+        async for message in streams.blocks(self._session, from_height, to_height):
             yield Block.from_message(message)
 
     async def head(self, timeout_seconds: float | None) -> Head:

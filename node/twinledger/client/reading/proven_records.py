@@ -13,8 +13,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PropertyValue
 from twinledger.ledger.canonical import decode
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.receipt import Receipt

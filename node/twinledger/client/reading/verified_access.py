@@ -10,8 +10,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.records.access import AccessDecision, Explanation, TwinPolicy
 from twinledger.consortium import identities, members
 from twinledger.ledger import names
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import Permission, read_path
 from twinledger.twins.policy import NO_POLICY, Policy, policy_key

@@ -14,14 +14,14 @@ from itertools import pairwise
 from typing import TypeVar
 
 from twinledger.client import proofs
+from twinledger.client.connection.all_members import Agreed
 from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.nodes import Node
-from twinledger.client.connection.polling import Agreed
 from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Question
 from twinledger.client.reading import proven_trace, verified_access, verified_streams
 from twinledger.client.reading.agreement import agreed
-from twinledger.client.reading.light import Answered, Light
+from twinledger.client.reading.light_client import Answered, Light
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
 from twinledger.client.reading.proven_records import block_of, check_receipt, twin_of, twins_of
 from twinledger.client.reading.single_node import (
@@ -45,8 +45,7 @@ from twinledger.consortium.governance.proposals import (
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY, Protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger import names
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
 from twinledger.twins import records

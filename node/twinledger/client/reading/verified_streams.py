@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from twinledger.client import proofs
 from twinledger.client.connection.nodes import Node
 from twinledger.client.connection.session import Session
-from twinledger.client.reading import following
+from twinledger.client.reading import streams
 from twinledger.client.reading.proven_records import (
     ProvenTransaction,
     proven_update,
@@ -19,8 +19,7 @@ from twinledger.client.reading.proven_records import (
 from twinledger.client.records.chain import Block
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.v1 import block_pb2, twin_service_pb2
@@ -43,15 +42,15 @@ async def blocks(
     due, parent, size, certified = from_height, b"", 0, -1
     run: list[block_pb2.Block] = []
 
-    def open_stream(node: Node) -> following.BlockStream:
+    def open_stream(node: Node) -> streams.BlockStream:
         # What the node before has not proven is asked again.
         run.clear()
-        return following.stream_blocks(node, due, to_height)
+        return streams.stream_blocks(node, due, to_height)
 
     async def checked(response: pb.StreamBlocksResponse) -> Sequence[block_pb2.Block]:
         nonlocal due, parent, size, certified
         message, height = response.block, due + len(run)
-        following.require_height(message, height)
+        streams.require_height(message, height)
         _require_linked(message, header_hash(run[-1].header) if run else parent)
         run.append(message)
         size = message.ByteSize() + (size if len(run) > 1 else 0)
@@ -66,7 +65,7 @@ async def blocks(
 
     if to_height is not None and from_height > to_height:
         return
-    async for proven in following.resuming(session, open_stream, checked):
+    async for proven in streams.resuming(session, open_stream, checked):
         for each in proven:
             yield Block.from_message(each, proven=True)
         if to_height is not None and due > to_height:
@@ -148,11 +147,11 @@ async def watch(
 
     async def checked(
         response: twin_service_pb2.WatchResponse, previous: Cursor
-    ) -> following.Updates:
-        updates, cursor = await following.unchecked(response, previous)
+    ) -> streams.Updates:
+        updates, cursor = await streams.unchecked(response, previous)
         if not updates:
             # With a cursor far ahead a node could make the stream of every other one silent.
-            certified = following.behind_block(reads.certified_height)
+            certified = streams.behind_block(reads.certified_height)
             return (), max(previous, min(cursor, certified))
         height = _height_of(updates, previous)
         for each in updates:
@@ -163,10 +162,10 @@ async def watch(
         question = proofs.block_transactions(height, indexes)
         found = await reads.ask(question, min_height=height, now=False)
         proven = transactions_of(found.claim)
-        return [proven_update(each, proven) for each in updates], following.behind_block(height)
+        return [proven_update(each, proven) for each in updates], streams.behind_block(height)
 
-    begin = after or following.behind_block(await reads.height())
-    async for update in following.watch(session, twin_ids, prefix, begin, checked):
+    begin = after or streams.behind_block(await reads.height())
+    async for update in streams.watch(session, twin_ids, prefix, begin, checked):
         yield update
 
 

@@ -7,8 +7,7 @@ when the evidence is submitted.
 
 from dataclasses import dataclass
 
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import origin_of
 from twinledger.ledger.heads.evidence import Evidence, check_evidence, decode_evidence
 from twinledger.v1 import ledger_service_pb2 as pb

@@ -5,8 +5,7 @@ from enum import StrEnum
 from typing import Final
 
 from twinledger.client.wire import request
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Event, EventKind, Outcome
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 

@@ -11,8 +11,7 @@ from twinledger.client.connection.nodes import Node
 from twinledger.client.records.receipts import Wait
 from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, SignedTransaction
 from twinledger.client.sending.window import MESSAGE_TRANSACTIONS_MAX
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
 
 _Answer = asyncio.Future[ledger_service_pb2.SubmitResult]

@@ -28,8 +28,7 @@ from twinledger.client.records.receipts import Stage, TransactionStatus, Wait
 from twinledger.client.sending.batches import Batches
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import Item, TransactionResult, Window
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
 
 if TYPE_CHECKING:

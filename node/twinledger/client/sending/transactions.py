@@ -16,8 +16,7 @@ from twinledger.client.connection.failures import (
 from twinledger.client.operations import Operation
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SUITE_ED25519
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.transaction import (

@@ -12,8 +12,7 @@ from typing import Final
 from twinledger.client.connection.failures import NoEffect
 from twinledger.client.records.receipts import TransactionReceipt, TransactionStatus
 from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, SignedTransaction
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 
 MESSAGE_TRANSACTIONS_MAX: Final = 256
 """A message holds no more bytes than one transaction may have, either."""

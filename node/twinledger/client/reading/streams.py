@@ -13,8 +13,7 @@ from twinledger.client.connection.nodes import Node
 from twinledger.client.connection.session import Session
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, updates_of_block
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 

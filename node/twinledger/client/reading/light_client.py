@@ -16,9 +16,8 @@ from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Question, answers
 from twinledger.client.proofs import head as head_question
 from twinledger.client.reading.head_file import HeadFile
-from twinledger.client.reading.truncation import naming_truncation
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.client.reading.truncated_head import naming_truncation
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.cosignature import timestamp_s
 from twinledger.ledger.heads.note import SignedNote

@@ -20,7 +20,7 @@ from twinledger.client import operations as op
 from twinledger.client.connection import session
 from twinledger.client.proofs import TrustedHead
 from twinledger.client.reading import head_file as head_file_module
-from twinledger.client.reading import light as light_module
+from twinledger.client.reading import light_client
 from twinledger.client.reading.head_file import HeadFile
 from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import LedgerError
@@ -40,7 +40,7 @@ SIZE = 10
 @pytest.fixture(autouse=True)
 def _no_head_is_young(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every read asks for the head."""
-    monkeypatch.setattr(light_module, "FRESH_SECONDS", 0.0)
+    monkeypatch.setattr(light_client, "FRESH_SECONDS", 0.0)
 
 
 @pytest.fixture
@@ -141,9 +141,9 @@ async def test_a_node_that_stays_at_an_old_head_is_left_for_one_that_does_not(
     an_hour_later_us = honest.world.now_us + 3_600_000_000
     honest.world = deepcopy(honest.world)
     honest.world.append(time_us=an_hour_later_us)
-    now = clock.put_into(light_module, monkeypatch)
+    now = clock.put_into(light_client, monkeypatch)
     now.put_forward(an_hour_later_us / 1e6 - now.time())
-    monkeypatch.setattr(light_module, "OLD_SECONDS", 60.0)
+    monkeypatch.setattr(light_client, "OLD_SECONDS", 60.0)
     async with connect([frozen.address, honest.address], insecure=True) as ledger:
         assert (await ledger.twins.get("tank-1")).height == SIZE
     # Where nobody has a newer one, too few members sign, and the old one serves.
@@ -158,10 +158,10 @@ async def test_a_head_that_is_dated_far_ahead_is_taken_only_when_nobody_has_a_fr
     frozen, honest = serve(), serve()
     honest.world = deepcopy(honest.world)
     honest.world.append()
-    now_s = clock.put_into(light_module, monkeypatch).time()
+    now_s = clock.put_into(light_client, monkeypatch).time()
     dates_s = {SIZE: now_s + 3_600, SIZE + 1: now_s}
-    monkeypatch.setattr(light_module, "signed_at_s", lambda note: dates_s[head_of(note).size])
-    monkeypatch.setattr(light_module, "OLD_SECONDS", 60.0)
+    monkeypatch.setattr(light_client, "signed_at_s", lambda note: dates_s[head_of(note).size])
+    monkeypatch.setattr(light_client, "OLD_SECONDS", 60.0)
     async with connect([frozen.address, honest.address], insecure=True) as ledger:
         assert (await ledger.twins.get("tank-1")).height == SIZE
     async with connect([frozen.address], insecure=True, discover=False) as ledger:
@@ -181,7 +181,7 @@ async def test_one_node_does_not_hide_that_something_waits_to_be_certified(
         return answer
 
     honest.lie = waits
-    monkeypatch.setattr(light_module, "OLD_SECONDS", 60.0)
+    monkeypatch.setattr(light_client, "OLD_SECONDS", 60.0)
     async with connect([hiding.address, honest.address], insecure=True) as ledger:
         assert (await ledger.twins.get("tank-1")).height == SIZE - 1
         assert ledger.uncertified_height == SIZE + 2
@@ -215,7 +215,7 @@ async def test_a_head_that_the_ledger_left_behind_meanwhile_is_asked_for_anew(
 
     async with connect(node.address, insecure=True) as ledger:
         assert (await ledger.twins.get("tank-1")).height == 7
-        monkeypatch.setattr(light_module, "FRESH_SECONDS", 3600.0)
+        monkeypatch.setattr(light_client, "FRESH_SECONDS", 3600.0)
         node.lie = overtaken
         if moves:
             assert (await ledger.twins.get("tank-1")).height == SIZE - 1
@@ -373,4 +373,4 @@ async def test_a_list_of_identities_does_not_go_on_for_ever(serve, monkeypatch) 
 def test_no_half_of_the_signers_makes_an_old_head_look_new(stamps: tuple[int, ...]) -> None:
     """Of three members two sign: the node that shows the head, and one other."""
     lines = [NoteLine("a/a-1", bytes(4), at.to_bytes(8, "big") + bytes(64)) for at in stamps]
-    assert light_module.signed_at_s(SignedNote(b"a head\n", tuple(lines)).encode()) == 100
+    assert light_client.signed_at_s(SignedNote(b"a head\n", tuple(lines)).encode()) == 100

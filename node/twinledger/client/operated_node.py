@@ -13,8 +13,7 @@ from twinledger.client.connection.nodes import Node
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.single_node import read_status
 from twinledger.client.records.chain import NodeStatus
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import operator_service_pb2
 
 Answer = TypeVar("Answer")

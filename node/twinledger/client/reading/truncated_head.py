@@ -17,8 +17,7 @@ from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import end_if_cancelled, from_rpc
 from twinledger.client.connection.nodes import Node
 from twinledger.client.proofs import head as head_question
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of, head_of
 from twinledger.proofs import light_client
 from twinledger.proofs.checking.trust import TrustState
