@@ -23,8 +23,8 @@ _OWN_BODIES: Final = {
     # Its source may block, so it must be read in the caller's thread and not on the event loop.
     "Ledger.submit_many": """
     def submit_many(
-        self, items: Iterable[ManyItem], *, window: int = WINDOW, wait: Wait = Wait.COMMITTED,
-        timeout_seconds: float | None = None,
+        self, items: Iterable[TransactionInput], *, window: int = WINDOW,
+        wait: Wait = Wait.COMMITTED, timeout_seconds: float | None = None,
     ) -> Iterator[TransactionResult]:
         \"""As `Ledger.submit_many`; `items` is read in the caller's thread and may block.\"""
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)

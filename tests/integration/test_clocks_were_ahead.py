@@ -13,6 +13,7 @@ from tests.unit.ledger.refusals import only_refused
 from twinledger.client import Code, connect
 from twinledger.client import operations as op
 from twinledger.client.connection import ledger_time, read_tokens
+from twinledger.client.reading import light_client
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 

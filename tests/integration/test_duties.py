@@ -22,7 +22,7 @@ from tests.integration.accounts import (
 from twinledger.client import Code, Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
-from twinledger.client.connection.nodes import Node, endpoints_of
+from twinledger.client.connection.nodes import RemoteNode, endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -121,7 +121,7 @@ def test_another_members_admin_neither_drains_a_node_nor_moves_its_leadership(
 async def asked_once(layout: Layout, name: str, transaction: bytes) -> LedgerError:
     """How a node refuses a transaction; the SDK would go on trying."""
     (way,) = (each for each in endpoints_of(layout.profile) if each.node_id == name)
-    node = Node.at(way, ReadTokens(layout.identity(), layout.chain_id))
+    node = RemoteNode.at(way, ReadTokens(layout.identity(), layout.chain_id))
     try:
         with pytest.raises(grpc.aio.AioRpcError) as refused:
             await node.ledger.Submit(SubmitRequest(transaction=transaction), timeout=60)

@@ -30,7 +30,7 @@ from tests.integration.accounts import (
 )
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
-from twinledger.client.connection.nodes import Endpoint, Node, endpoints_of
+from twinledger.client.connection.nodes import Endpoint, RemoteNode, endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -190,7 +190,7 @@ async def read_register(stop: asyncio.Event, layout: Layout, twin: str, seen: Re
 
 
 async def linearizable_value(layout: Layout, endpoint: Endpoint, twin: str) -> int:
-    node = Node.at(endpoint, ReadTokens(layout.identity(), layout.chain_id))
+    node = RemoteNode.at(endpoint, ReadTokens(layout.identity(), layout.chain_id))
     try:
         answer = await node.ledger.GetReadHeight(GetReadHeightRequest(), timeout=2)
         request = GetTwinRequest(twin_id=twin, min_height=answer.height)

@@ -13,10 +13,10 @@ from tests.walks.virtual_network import Call
 from tests.walks.virtual_time import ON
 from twinledger.client import Code, Identity, LedgerError, OutcomeUnknown, Wait
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import NotTaken
+from twinledger.client.connection.failures import NotAccepted
 from twinledger.client.connection.nodes import Nodes
-from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import VerifiedReads
+from twinledger.client.sending.sender import Sender
 from twinledger.consensus import Index, Message, NodeId, Raft, election, roles
 from twinledger.consensus.messages import (
     Append,
@@ -184,7 +184,7 @@ def test_one_refusal_is_no_outcome_while_a_pipeline_waits_to_ask_the_others(
 
 def test_a_pipeline_does_not_report_a_refused_proof_as_a_refused_write(monkeypatch) -> None:
     def refuse(*_: object) -> None:
-        raise NotTaken(Code.BAD_REQUEST)
+        raise NotAccepted(Code.BAD_REQUEST)
 
     async def refuse_from_now_on(*_: object) -> None:
         monkeypatch.setattr(Submission, "standing", refuse)
@@ -197,7 +197,7 @@ def test_a_pipeline_does_not_report_a_refused_proof_as_a_refused_write(monkeypat
 
     with simulated() as world:
         world.check()
-        monkeypatch.setattr(VerifiedReads, "settled", refuse_from_now_on)
+        monkeypatch.setattr(VerifiedReads, "prove_receipt", refuse_from_now_on)
         with world.connected(world.leader, discover=True) as ledger:
             assert isinstance(world.run(send()), OutcomeUnknown)
 
@@ -252,14 +252,14 @@ def test_an_admin_keeps_its_new_key_however_many_honest_nodes_it_reaches(
         liar, victim = world.leader, world.follower
         cut_off = [site.address for site in world.up if site is not liar][honest:]
         order_and_refuse(monkeypatch, liar, Code.BAD_SIGNATURE)
-        submit, first = Session.submit, Nodes.first
+        submit, first = Sender.submit, Nodes.first
 
-        async def to_fewer_nodes(session: Session, *args: Any, **kwargs: Any) -> Any:
+        async def to_fewer_nodes(sender: Sender, *args: Any, **kwargs: Any) -> Any:
             with monkeypatch.context() as patched:
                 patched.setattr(Nodes, "first", lambda nodes, but: first(nodes, {*but, *cut_off}))
-                return await submit(session, *args, **kwargs)
+                return await submit(sender, *args, **kwargs)
 
-        monkeypatch.setattr(Session, "submit", to_fewer_nodes)
+        monkeypatch.setattr(Sender, "submit", to_fewer_nodes)
         name, new = f"{victim.member}/admin", world.folder / "new.key"
         caller = ("--profile", world.profile(victim.member))
         code = "OUTCOME_UNKNOWN" if honest else "BAD_SIGNATURE"

@@ -7,7 +7,6 @@ from twinledger.client.blocking.generated import SyncOperatedNode as SyncOperate
 from twinledger.client.blocking.generated import connect_sync as connect_sync
 from twinledger.client.connecting import connect as connect
 from twinledger.client.connection.failures import Expired as Expired
-from twinledger.client.connection.failures import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.ledger import Ledger as Ledger
 from twinledger.client.operated_node import Leadership as Leadership
@@ -38,6 +37,7 @@ from twinledger.client.records.twins import TracedRelationship as TracedRelation
 from twinledger.client.records.twins import TracedTwin as TracedTwin
 from twinledger.client.records.twins import Twin as Twin
 from twinledger.client.records.twins import TwinUpdate as TwinUpdate
+from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
 from twinledger.client.sending.window import TransactionResult as TransactionResult
 from twinledger.client.twins import Direction as Direction

@@ -4,16 +4,15 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from twinledger.client import operations
-from twinledger.client.connection.session import Session, receipt_of
-from twinledger.client.operations import Operation
-from twinledger.client.reading.reads import Reads
+from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
 from twinledger.twins.access_rules import Effect, Permission
 
 
-class Access:
+class AccessControl:
     """The policies of a ledger's twins, as `ledger.access`.
 
     A path is empty for the whole twin, or `reported/motor`, `desired`, `relationship/feeds/tank-1`;
@@ -23,8 +22,8 @@ class Access:
     LedgerError: `Rejected` with ACCESS_DENIED or SIGN_OFF_MISSING among others.
     """
 
-    def __init__(self, session: Session, reads: Reads) -> None:
-        self._session = session
+    def __init__(self, sender: Sender, reads: Reads) -> None:
+        self._sender = sender
         self._reads = reads
 
     async def grant(
@@ -45,7 +44,7 @@ class Access:
         """
         rule = operations.rule(subject, permissions, path=path, expires_at=expires_at)
         operation = operations.put_rule(twin_id, rule, expected_version=expected_version)
-        return await self._submit(operation, authors, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def revoke(
         self,
@@ -67,7 +66,7 @@ class Access:
             subject, permissions, path=path, effect=Effect.REVOKE, expires_at=expires_at
         )
         operation = operations.put_rule(twin_id, rule, expected_version=expected_version)
-        return await self._submit(operation, authors, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def drop(
         self,
@@ -88,7 +87,7 @@ class Access:
         operation = operations.delete_rule(
             twin_id, subject, path=path, effect=effect, expected_version=expected_version
         )
-        return await self._submit(operation, authors, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def sign_off(
         self,
@@ -111,7 +110,7 @@ class Access:
             required, parties, permissions, path=path, expires_at=expires_at
         )
         operation = operations.put_sign_off(twin_id, sign_off, expected_version=expected_version)
-        return await self._submit(operation, authors, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def lift(
         self,
@@ -130,7 +129,7 @@ class Access:
         operation = operations.delete_sign_off(
             twin_id, path=path, expected_version=expected_version
         )
-        return await self._submit(operation, authors, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def transfer(
         self,
@@ -143,7 +142,7 @@ class Access:
     ) -> TransactionReceipt:
         """Hands a twin over; `authors`: one who may, and an admin or operator of the new owner."""
         operation = operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
-        return await self._submit(operation, authors, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def policy(self, twin_id: str, *, timeout_seconds: float | None = None) -> TwinPolicy:
         """Reads a twin's policy, as far as the caller may see it; what is `partial` is not proven.
@@ -168,9 +167,3 @@ class Access:
                 is about another, and the caller neither administers the twin nor reads everything.
         """
         return await self._reads.explanation(twin_id, path, identity, timeout_seconds)
-
-    async def _submit(
-        self, operation: Operation, authors: Sequence[Identity], timeout_seconds: float | None
-    ) -> TransactionReceipt:
-        transaction = self._session.sign([operation], authors)
-        return receipt_of(await self._session.submit(transaction, timeout_seconds=timeout_seconds))

@@ -9,14 +9,20 @@ from typing import Final
 
 from twinledger.client.connection.all_members import ask_all
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
-from twinledger.client.connection.failures import MISTAKEN, RETRYABLE
+from twinledger.client.connection.failures import RETRYABLE, TLS_MISCONFIGURED
 from twinledger.client.connection.ledger_time import LIFETIME_US
-from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
+from twinledger.client.connection.nodes import (
+    Endpoint,
+    Nodes,
+    RemoteNode,
+    endpoints_named,
+    endpoints_of,
+)
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.connection.session import TIMEOUT_SECONDS, Session
 from twinledger.client.ledger import Ledger
 from twinledger.client.reading.head_file import HeadFile
-from twinledger.client.reading.light_client import Light
+from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.single_node import ask_consortium
 from twinledger.client.reading.verified_reads import VerifiedReads
@@ -79,7 +85,7 @@ def connect(
     if profile is None:
         nodes = _plain(addresses, tokens, insecure)
         session = Session(nodes, identity, _chain_id(chain_id), timeout_seconds)
-        return _connected(Connecting(session, tokens, discover, verify))
+        return _connected(_Connector(session, tokens, discover=discover, verify=verify))
     file = None
     if not isinstance(profile, Profile):
         file = Path(profile)
@@ -92,7 +98,9 @@ def connect(
     nodes = _pinned(addresses, profile, tokens, discover)
     session = Session(nodes, identity, meant, timeout_seconds, profile=profile)
     chosen = bool(addresses or profile.first_node)
-    return _connected(Connecting(session, tokens, discover, verify, file, chosen=chosen))
+    return _connected(
+        _Connector(session, tokens, discover=discover, verify=verify, file=file, chosen=chosen)
+    )
 
 
 def _plain(addresses: Sequence[str], tokens: ReadTokens, insecure: bool) -> Nodes:
@@ -106,7 +114,7 @@ def _pinned(
     addresses: Sequence[str], profile: Profile, tokens: ReadTokens, discover: bool
 ) -> Nodes:
     known = endpoints_of(profile)
-    named = [way for name in addresses for way in ways_to(name, known)]
+    named = [way for name in addresses for way in endpoints_named(name, known)]
     return Nodes(named if named and not discover else [*named, *known], tokens)
 
 
@@ -120,24 +128,24 @@ def _chain_id(chain_id: str | bytes | None) -> bytes:
 
 
 @asynccontextmanager
-async def _connected(connecting: "Connecting") -> AsyncIterator[Ledger]:
+async def _connected(connecting: "_Connector") -> AsyncIterator[Ledger]:
     try:
         yield await connecting.connected()
     finally:
         await connecting.close()
 
 
-class Connecting:
+class _Connector:
     """Opens a client, and keeps its trust as the ledger has it while it is open."""
 
     def __init__(
         self,
         session: Session,
         tokens: ReadTokens,
+        *,
         discover: bool,
         verify: bool,
         file: Path | None = None,
-        *,
         chosen: bool = True,
     ) -> None:
         """`file` is the profile's, when it has one; `chosen` says that somebody chose the node."""
@@ -149,7 +157,7 @@ class Connecting:
         self._chosen = chosen
         self._named = frozenset(session.nodes.addresses)
         self._looking: asyncio.Task[None] | None = None
-        self._light = Light(session, self._follow)
+        self._light = LightClient(session, self._follow)
 
     async def connected(self) -> Ledger:
         """Finds out which chain is served, and whom to trust.
@@ -182,7 +190,7 @@ class Connecting:
         """What a node says of the consortium, once one serves the chain that is meant."""
         session = self._session
 
-        async def attempt(node: Node, seconds: float) -> GetConsortiumResponse:
+        async def attempt(node: RemoteNode, seconds: float) -> GetConsortiumResponse:
             response = await ask_consortium(node, seconds)
             if session.chain_id not in (b"", response.chain_id):
                 said = f"{node.address} serves {response.chain_id.hex()}"
@@ -200,7 +208,7 @@ class Connecting:
         """
         session = self._session
 
-        async def read(node: Node, seconds: float) -> tuple[int, tuple[int, int]]:
+        async def read(node: RemoteNode, seconds: float) -> tuple[int, tuple[int, int]]:
             said = await ask_consortium(node, seconds)
             return said.height, _time_of(said)
 
@@ -234,7 +242,7 @@ class Connecting:
         try:
             await self._light.fresh(timeout_seconds=_LOOK_SECONDS, seen=False)
         except LedgerError as error:
-            if error.code not in RETRYABLE | MISTAKEN:
+            if error.code not in RETRYABLE | TLS_MISCONFIGURED:
                 raise
             # Writing needs no certified head, and a read will ask again.
 

@@ -4,11 +4,12 @@ from collections.abc import AsyncGenerator
 from datetime import datetime
 
 from twinledger.client import operations, wire
-from twinledger.client.connection.session import Session, receipt_of
-from twinledger.client.operations import Operation, rotate_key
-from twinledger.client.reading.reads import Reads
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import rotate_key
 from twinledger.client.reading.single_node import read_consortium
+from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.sending.sender import Sender
 from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
@@ -21,8 +22,9 @@ _PAGE_SIZE = 500
 class Identities:
     """A ledger's identities, as `ledger.identities`. Changing them takes an admin of the member."""
 
-    def __init__(self, session: Session, reads: Reads) -> None:
+    def __init__(self, session: Session, sender: Sender, reads: Reads) -> None:
         self._session = session
+        self._sender = sender
         self._reads = reads
 
     async def admit(
@@ -44,7 +46,7 @@ class Identities:
         """
         endorsement = None
         if role is Role.ADMIN:
-            signer, name = self._session.signer(), names.identity(identity)
+            signer, name = self._sender.signer(), names.identity(identity)
             now = await self._session.read(read_consortium, timeout_seconds)
             endorsement = endorse_admin(
                 now.consortium, self._session.chain_id, signer, name, public_key
@@ -52,13 +54,13 @@ class Identities:
         operation = operations.admit_identity(
             identity, public_key, role, valid_from, valid_until, endorsement, key_proof
         )
-        return await self._submit(operation, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def revoke(
         self, identity: str, *, timeout_seconds: float | None = None
     ) -> TransactionReceipt:
         """Revokes an identity for ever; its name is never used again."""
-        return await self._submit(operations.revoke_identity(identity), timeout_seconds)
+        return await self._sender.commit(operations.revoke_identity(identity), timeout_seconds)
 
     async def rotate(
         self,
@@ -74,7 +76,7 @@ class Identities:
         The identity itself signs, or an admin of its member: `author`, or else this client's own.
         An admin's new key needs its `Identity.key_proof`.
         """
-        signer, name = self._session.signer(author), names.identity(identity)
+        signer, name = self._sender.signer(author), names.identity(identity)
         now, endorsement = await self._session.read(read_consortium, timeout_seconds), None
         member = now.consortium.member(names.member_of(name))
         if member and name in map(member.identity, member.admins):
@@ -82,7 +84,7 @@ class Identities:
                 now.consortium, self._session.chain_id, signer, name, public_key
             )
         operation = rotate_key(name, public_key, endorsement, key_proof)
-        return await self._submit(operation, timeout_seconds, author)
+        return await self._sender.commit(operation, timeout_seconds, [author] if author else [])
 
     def list(self, *, member: str = "", after: str = "") -> AsyncGenerator[IdentityRecord, None]:
         """Identities in the order of their names, revoked ones too; pages are read as needed.
@@ -96,9 +98,3 @@ class Identities:
             after_identity=after,
         )
         return self._reads.identities(request)
-
-    async def _submit(
-        self, operation: Operation, timeout_seconds: float | None, author: Identity | None = None
-    ) -> TransactionReceipt:
-        transaction = self._session.sign([operation], [author] if author else [])
-        return receipt_of(await self._session.submit(transaction, timeout_seconds=timeout_seconds))

@@ -4,24 +4,24 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Sequence
 from typing import Final
 
-from twinledger.client.access import Access
-from twinledger.client.connection.nodes import Node
-from twinledger.client.connection.session import Session, receipt_of
+from twinledger.client.access import AccessControl
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
 from twinledger.client.identities import Identities
 from twinledger.client.operated_node import OperatedNode
 from twinledger.client.operations import Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead, verified
 from twinledger.client.reading.agreement import executed_height
-from twinledger.client.reading.reads import Reads
 from twinledger.client.reading.single_node import read_evidence, read_status
-from twinledger.client.reading.truncated_head import naming_truncation
+from twinledger.client.reading.truncated_head import detecting_truncation
+from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.sending.many import ManyItem, outcomes_of
-from twinledger.client.sending.pipeline import Pipeline
+from twinledger.client.sending.pipeline import Pipeline, TransactionInput, outcomes_of
+from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
@@ -50,10 +50,11 @@ class Ledger:
     def __init__(self, session: Session, reads: Reads) -> None:
         """Use `connect`, which also checks that the nodes serve the chain that is meant."""
         self._session = session
+        self._sender = sender = Sender(session)
         self._reads = reads
-        self.twins: Twins = Twins(session, reads)
-        self.identities: Identities = Identities(session, reads)
-        self.access: Access = Access(session, reads)
+        self.twins: Twins = Twins(sender, reads)
+        self.identities: Identities = Identities(session, sender, reads)
+        self.access: AccessControl = AccessControl(sender, reads)
 
     @property
     def chain_id(self) -> bytes:
@@ -102,7 +103,7 @@ class Ledger:
 
         It expires after 300 s, or as soon as the members' `max_lifetime_us` has it.
         """
-        return self._session.sign(operations, authors, lifetime_seconds)
+        return self._sender.sign(operations, authors, lifetime_seconds)
 
     async def submit(
         self,
@@ -141,9 +142,11 @@ class Ledger:
             LedgerError: as `submit` does.
         """
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
-        settled = self._reads.settled if certified else None
+        prove_receipt = self._reads.prove_receipt if certified else None
         return receipt_of(
-            await self._session.submit(transaction, wait, timeout_seconds, settled=settled)
+            await self._sender.submit(
+                transaction, wait, timeout_seconds, prove_receipt=prove_receipt
+            )
         )
 
     async def post(
@@ -154,7 +157,7 @@ class Ledger:
         Raises:
             LedgerError: as `submit` does; that a block rejects it only if one has already.
         """
-        return await self._session.submit(transaction, Wait.NONE, timeout_seconds)
+        return await self._sender.submit(transaction, Wait.NONE, timeout_seconds)
 
     async def prove(
         self,
@@ -174,8 +177,8 @@ class Ledger:
         """
         message = question.to_message(trusted.size if trusted else 0)
 
-        async def attempt(node: Node, seconds: float) -> Proof:
-            async with naming_truncation(node, seconds, trusted.standing if trusted else None):
+        async def attempt(node: RemoteNode, seconds: float) -> Proof:
+            async with detecting_truncation(node, seconds, trusted.standing if trusted else None):
                 raw = (await node.ledger.Prove(message, timeout=seconds)).bundle
                 return await asyncio.to_thread(verified, raw, question, self.chain_id, trusted)
 
@@ -183,7 +186,7 @@ class Ledger:
 
     async def submit_many(
         self,
-        items: Iterable[ManyItem] | AsyncIterable[ManyItem],
+        items: Iterable[TransactionInput] | AsyncIterable[TransactionInput],
         *,
         window: int = WINDOW,
         wait: Wait = Wait.COMMITTED,
@@ -205,7 +208,7 @@ class Ledger:
         async for outcome in outcomes_of(pipeline, self.signed, items):
             yield outcome
 
-    def signed(self, item: ManyItem) -> SignedTransaction:
+    def signed(self, item: TransactionInput) -> SignedTransaction:
         """The signed transaction of an item of `submit_many`."""
         if isinstance(item, SignedTransaction):
             return item
@@ -221,7 +224,7 @@ class Ledger:
         """What `submit_many` works with, for callers that add and take in their own rhythm."""
         return Pipeline(
             self._session,
-            self._reads.settled,
+            self._reads.prove_receipt,
             window=window,
             wait=wait,
             timeout_seconds=timeout_seconds,
@@ -268,10 +271,10 @@ class Ledger:
         that this client itself was told.
         """
 
-        async def attempt(node: Node, seconds: float) -> int:
+        async def attempt(node: RemoteNode, seconds: float) -> int:
             request = ledger_service_pb2.GetReadHeightRequest()
             height = (await node.ledger.GetReadHeight(request, timeout=seconds)).height
-            self._session.seen.take(height, node.endpoint)
+            self._session.seen.claim(height, node.endpoint)
             return height
 
         return await self._session.ask(attempt, timeout_seconds)
@@ -335,7 +338,7 @@ class Ledger:
             LedgerError: NODE_NOT_FOUND; BAD_REQUEST when there is nobody to sign; NOT_AGREED, as
                 `consortium` does.
         """
-        signer = self._session.signer(admin)
+        signer = self._sender.signer(admin)
         # The newest record counts, certified or not: a key may be replaced just because nothing can
         # be certified without it. One node alone could name a wrong key, and have it refused.
         now = await self.consortium(allow_uncertified=True, timeout_seconds=timeout_seconds)
@@ -361,7 +364,7 @@ class Ledger:
             LedgerError: EVIDENCE_INVALID, when the node accuses a key without proof.
         """
 
-        async def attempt(node: Node, seconds: float) -> list[ListedEvidence]:
+        async def attempt(node: RemoteNode, seconds: float) -> list[ListedEvidence]:
             return await read_evidence(node, seconds, self.chain_id)
 
         return await self._session.read(attempt, timeout_seconds)

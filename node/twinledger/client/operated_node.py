@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from twinledger.client.connection.attempts import Attempts, Deadline
-from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.single_node import read_status
 from twinledger.client.records.chain import NodeStatus
@@ -72,7 +72,7 @@ class OperatedNode:
             LedgerError: NOT_LEADING; TRANSFER_FAILED, and then it leads as before.
         """
 
-        async def attempt(node: Node, seconds: float) -> Leadership:
+        async def attempt(node: RemoteNode, seconds: float) -> Leadership:
             request = operator_service_pb2.TransferLeadershipRequest(to=to or "")
             answer = await node.operator.TransferLeadership(request, timeout=seconds)
             return Leadership(answer.leader_id, answer.term)
@@ -89,7 +89,7 @@ class OperatedNode:
         """
         deadline = Deadline(self._seconds(timeout_seconds))
 
-        async def attempt(node: Node, seconds: float) -> tuple[str, Sequence[str]]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[str, Sequence[str]]:
             request = operator_service_pb2.TransferLeadershipRequest(call=True)
             answer = await node.operator.TransferLeadership(request, timeout=seconds)
             return answer.leader_id, answer.callers
@@ -135,7 +135,7 @@ class OperatedNode:
         return await self._shut_out(member, undo=True, seconds=self._seconds(timeout_seconds))
 
     async def _shut_out(self, member: str, *, undo: bool, seconds: float) -> ShutOut:
-        async def attempt(node: Node, seconds: float) -> ShutOut:
+        async def attempt(node: RemoteNode, seconds: float) -> ShutOut:
             request = operator_service_pb2.ShutOutRequest(member=member, undo=undo)
             answer = await node.operator.ShutOut(request, timeout=seconds)
             return ShutOut(tuple(answer.members), tuple(answer.warnings))
@@ -143,7 +143,7 @@ class OperatedNode:
         return await self._run(attempt, seconds)
 
     async def _drain(self, *, undo: bool, seconds: float) -> tuple[str, ...]:
-        async def attempt(node: Node, seconds: float) -> tuple[str, ...]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[str, ...]:
             request = operator_service_pb2.DrainRequest(undo=undo)
             return tuple((await node.operator.Drain(request, timeout=seconds)).waits_for)
 
@@ -153,7 +153,9 @@ class OperatedNode:
         return self._session.timeout_seconds if timeout_seconds is None else timeout_seconds
 
     async def _run(
-        self, attempt: Callable[[Node, float], Awaitable[Answer]], timeout_seconds: float | None
+        self,
+        attempt: Callable[[RemoteNode, float], Awaitable[Answer]],
+        timeout_seconds: float | None,
     ) -> Answer:
         nodes = self._session.nodes.only(self._name)
         try:

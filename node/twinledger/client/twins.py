@@ -5,11 +5,10 @@ from datetime import datetime
 from enum import Enum
 
 from twinledger.client import operations, wire
-from twinledger.client.connection.session import Session, receipt_of
-from twinledger.client.operations import Operation
-from twinledger.client.reading.reads import Reads
+from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
+from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
 from twinledger.v1 import twin_service_pb2
 
@@ -37,8 +36,8 @@ class Twins:
     `OutcomeUnknown` when the deadline passed first).
     """
 
-    def __init__(self, session: Session, reads: Reads) -> None:
-        self._session = session
+    def __init__(self, sender: Sender, reads: Reads) -> None:
+        self._sender = sender
         self._reads = reads
 
     async def create(
@@ -54,7 +53,7 @@ class Twins:
         """Creates a twin with its first properties, by path: reported in `set`, and `desired`."""
         changes = operations.changes_of(reported=set, desired=desired)
         operation = operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)
-        return await self._submit(operation, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def update(
         self,
@@ -78,7 +77,7 @@ class Twins:
         operation = operations.update_twin(
             twin_id, changes, expected_version=expected_version, observed_at=observed_at
         )
-        return await self._submit(operation, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def relate(
         self,
@@ -91,7 +90,7 @@ class Twins:
     ) -> TransactionReceipt:
         """Adds the relationship `name` from one twin to another."""
         operation = operations.relate(source_id, name, target_id, expected_version=expected_version)
-        return await self._submit(operation, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def unrelate(
         self,
@@ -106,7 +105,7 @@ class Twins:
         operation = operations.unrelate(
             source_id, name, target_id, expected_version=expected_version
         )
-        return await self._submit(operation, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def retire(
         self,
@@ -120,7 +119,7 @@ class Twins:
         operation = operations.retire_twin(
             twin_id, successor=successor, expected_version=expected_version
         )
-        return await self._submit(operation, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def get(self, twin_id: str, *, timeout_seconds: float | None = None) -> Twin:
         """Reads a twin, never older than this client's last receipt.
@@ -198,9 +197,3 @@ class Twins:
             max_twins=max_twins,
         )
         return await self._reads.trace(request, timeout_seconds)
-
-    async def _submit(
-        self, operation: Operation, timeout_seconds: float | None
-    ) -> TransactionReceipt:
-        transaction = self._session.sign([operation])
-        return receipt_of(await self._session.submit(transaction, timeout_seconds=timeout_seconds))

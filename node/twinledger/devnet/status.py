@@ -9,7 +9,7 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client.connection.failures import from_rpc
-from twinledger.client.connection.nodes import Endpoint, Node, endpoints_of
+from twinledger.client.connection.nodes import Endpoint, RemoteNode, endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.records.chain import NodeRole, NodeStatus
 from twinledger.credentials.profile import Profile
@@ -99,7 +99,7 @@ def _endpoints(profile: Profile, entry: NodeEntry) -> list[Endpoint]:
 
 
 async def _ask_at(endpoint: Endpoint, tokens: ReadTokens) -> NodeStatus | None:
-    node = Node.at(endpoint, tokens)
+    node = RemoteNode.at(endpoint, tokens)
     try:
         request = operator_service_pb2.GetStatusRequest()
         response = await node.operator.GetStatus(request, timeout=_ANSWER_SECONDS)

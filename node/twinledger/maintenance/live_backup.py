@@ -9,7 +9,13 @@ import grpc
 
 from twinledger.client import Identity, Profile
 from twinledger.client.connection.failures import from_rpc
-from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of, ways_to
+from twinledger.client.connection.nodes import (
+    Endpoint,
+    Nodes,
+    RemoteNode,
+    endpoints_named,
+    endpoints_of,
+)
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.ledger.errors import Code, LedgerError
@@ -28,7 +34,7 @@ def back_up_running(name: str, trusted: Profile, identity: Identity | None, out:
             not a backup of the profile's chain; any error that the node returns.
         StorageFailure: the disk refused.
     """
-    endpoints = ways_to(name, endpoints_of(trusted))
+    endpoints = endpoints_named(name, endpoints_of(trusted))
     return asyncio.run(_fetch(endpoints, identity, trusted.chain_id, BackupFolder(out)))
 
 
@@ -47,7 +53,7 @@ async def _fetch(
         await nodes.close()
 
 
-async def _receive_all(node: Node, receiver: "BackupReceiver") -> None:
+async def _receive_all(node: RemoteNode, receiver: "BackupReceiver") -> None:
     call = node.operator.Backup(receiver.request)
     try:
         parts = aiter(call)

@@ -7,7 +7,7 @@ from typing import Final
 
 from twinledger.client import Identity, NodeStatus, Profile
 from twinledger.client.connection.attempts import Attempts, Deadline
-from twinledger.client.connection.nodes import Endpoint, Node, Nodes, endpoints_of
+from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode, endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.reading.single_node import ask_consortium, read_status
 from twinledger.ledger import names
@@ -28,7 +28,7 @@ async def ask_status(
     tokens = ReadTokens(identity)
     nodes = Nodes(endpoints, tokens)
 
-    async def attempt(node: Node, seconds: float) -> NodeStatus:
+    async def attempt(node: RemoteNode, seconds: float) -> NodeStatus:
         if not tokens.chain_id:
             tokens.learn_chain((await ask_consortium(node, seconds)).chain_id)
         return await read_status(node, seconds)

@@ -14,14 +14,15 @@ from tests.unit.ledger.refusals import refused
 from twinledger.client import Identity, Ledger, connect, connecting
 from twinledger.client.connection import attempts
 from twinledger.client.connection import session as session_module
-from twinledger.client.connection.all_members import Agreed, ask_all
-from twinledger.client.connection.nodes import Endpoint, Node, Nodes, needed
+from twinledger.client.connection.all_members import ReportedAnswer, ask_all
+from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode, needed
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import agreement, verified_reads
 from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.single_node import read_proposals
 from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client.sending.sender import Sender
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.consortium.operations.nodes import endorse_witness
@@ -45,10 +46,10 @@ async def session_of(count: int) -> AsyncIterator[Session]:
         await session.nodes.close()
 
 
-async def answer(*told: Told | None, seen: int = 0) -> Agreed[str]:
+async def answer(*told: Told | None, seen: int = 0) -> ReportedAnswer[str]:
     """What comes of these heights and answers, one of each node; None of one that is silent."""
 
-    async def read(node: Node, _: float) -> Told:
+    async def read(node: RemoteNode, _: float) -> Told:
         said = told[int(node.endpoint.node_id[1:]) - 1]
         if said is None:
             raise LedgerError(Code.CONNECTION_LOST, node.address)
@@ -56,7 +57,7 @@ async def answer(*told: Told | None, seen: int = 0) -> Agreed[str]:
 
     async with session_of(len(told)) as session:
         if seen:
-            session.seen.take(seen, session.nodes.endpoints[0])
+            session.seen.claim(seen, session.nodes.endpoints[0])
         return await agreed(session, len(told), read)
 
 
@@ -67,7 +68,7 @@ def test_more_must_say_the_same_than_may_lie():
 @looped
 async def test_a_node_that_says_something_else_is_not_believed() -> None:
     found = await answer((9, "false"), (5, "true"), (6, "true"), None, None)
-    assert found == Agreed("true", 5, ("n2", "n3"))
+    assert found == ReportedAnswer("true", 5, ("n2", "n3"))
 
 
 @looped
@@ -98,8 +99,8 @@ async def test_what_lies_behind_the_clients_own_write_is_no_answer() -> None:
 
 @looped
 async def test_an_answer_need_not_include_what_the_client_wrote_since_it_asked() -> None:
-    async def read(node: Node, _: float) -> Told:
-        session.seen.take(6, node.endpoint)
+    async def read(node: RemoteNode, _: float) -> Told:
+        session.seen.claim(6, node.endpoint)
         return 5, "true"
 
     async with session_of(2) as session:
@@ -121,7 +122,7 @@ async def test_an_endorsement_names_the_key_that_members_agree_on(nodes) -> None
     async with connect(liar.address, insecure=True, identity=admin) as connected:
         session = connected._session
         signed = await Ledger(session, cast("Any", Reads())).endorse(node_id, fresh)
-    by = session.signer()
+    by = Sender(session).signer()
     chain_id = liar.ledger.chain_id
     assert signed == endorse_witness(world.consortium, chain_id, by, node_id, fresh, node_id)
 
@@ -148,7 +149,7 @@ async def test_a_height_that_one_node_made_up_keeps_nobody_from_governing(
     addresses = [each.address for each in (liar, *honest)]
     async with connect(addresses, insecure=True, verify=False) as ledger:
         session = ledger._session
-        session.seen.take(2**60, session.nodes.current.endpoint)
+        session.seen.claim(2**60, session.nodes.current.endpoint)
         assert len((await agreed(session, 3, read_proposals)).nodes) >= 2
 
 
@@ -158,7 +159,7 @@ async def test_a_silent_node_is_waited_for_once_however_many_certificates_it_has
 ) -> None:
     clock, waited = put_into(attempts, monkeypatch), list[float]()
 
-    async def silent(node: Node, seconds: float) -> Told:
+    async def silent(node: RemoteNode, seconds: float) -> Told:
         waited.append(seconds)
         clock.put_forward(seconds)
         raise LedgerError(Code.CONNECTION_LOST, node.address)

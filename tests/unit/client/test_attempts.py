@@ -7,7 +7,7 @@ from tests.unit.client.looped import looped
 from twinledger.client import Code, LedgerError
 from twinledger.client.connection import attempts
 from twinledger.client.connection.attempts import Attempts, Deadline
-from twinledger.client.connection.nodes import Endpoint, Node, Nodes
+from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
 from twinledger.client.connection.read_tokens import ReadTokens
 
 TIMEOUT_S = 30.0
@@ -26,7 +26,7 @@ def tries() -> Attempts:
 async def outcome(made: Attempts, failures: list[LedgerError], now: Clock | None) -> LedgerError:
     """What the caller is told when nodes answer so; the deadline cuts off the try after these."""
 
-    async def attempt(node: Node, seconds: float) -> None:
+    async def attempt(node: RemoteNode, seconds: float) -> None:
         if failures:
             raise failures.pop(0)
         assert now is not None, "it was tried once more"

@@ -26,9 +26,9 @@ from twinledger.client import (
     connect_sync,
     operations,
 )
-from twinledger.client.access import Access
+from twinledger.client.access import AccessControl
 from twinledger.client.blocking.generated import (
-    SyncAccess,
+    SyncAccessControl,
     SyncIdentities,
     SyncOperatedNode,
     SyncTwins,
@@ -41,7 +41,7 @@ PAIRS = [
     (Ledger, SyncLedger),
     (Twins, SyncTwins),
     (Identities, SyncIdentities),
-    (Access, SyncAccess),
+    (AccessControl, SyncAccessControl),
     (OperatedNode, SyncOperatedNode),
 ]
 

@@ -14,9 +14,9 @@ from tests.unit.client.fake_node import FakeNode, Refusal
 from tests.unit.client.looped import looped, until
 from twinledger.client import Code
 from twinledger.client.connection.failures import (
-    Ending,
+    FinalStatus,
+    NotAccepted,
     NotReached,
-    NotTaken,
     from_answer,
     from_rpc,
 )
@@ -93,7 +93,7 @@ def test_details_that_cannot_be_read_count_as_not_sent(sent: bytes) -> None:
 async def test_what_a_node_said_last_is_kept_when_a_message_fails_for_it(node: FakeNode) -> None:
     node.door = Refusal("TOKEN_EXPIRED")
     async with open_channel(node.address, None) as channel:
-        ending, stub = Ending(), cast("Any", LedgerServiceStub(channel))
+        ending, stub = FinalStatus(), cast("Any", LedgerServiceStub(channel))
         call = ending.of(stub.SubmitStream())
         await until(call.done)
         # What gRPC does when it hears of the message after the end.
@@ -102,5 +102,5 @@ async def test_what_a_node_said_last_is_kept_when_a_message_fails_for_it(node: F
             await call.read()
     assert from_answer(caught.value, node.address).code is Code.CONNECTION_LOST
     failure = from_answer(ending.instead_of(caught.value), node.address)
-    assert isinstance(failure, NotTaken)
+    assert isinstance(failure, NotAccepted)
     assert failure.code is Code.TOKEN_EXPIRED

@@ -353,7 +353,7 @@ async def test_a_watch_does_not_begin_at_a_height_that_one_node_made_up(serve, m
     monkeypatch.setattr(session, "_CATCH_UP_SECONDS", 0.05)
     liar, honest = serve(), serve()
     async with connect([liar.address, honest.address], insecure=True) as ledger:
-        ledger._session.seen.take(2**60, ledger._session.nodes.current.endpoint)
+        ledger._session.seen.claim(2**60, ledger._session.nodes.current.endpoint)
         with refused(Code.ACCESS_DENIED, f"from {SIZE - 1}"):
             await anext(ledger.watch("tank-1"))
 

@@ -1,14 +1,14 @@
 """What a client was told of the ledger's height: kept while it can be true."""
 
 from twinledger.client.connection.nodes import Endpoint
-from twinledger.client.connection.seen import Seen
+from twinledger.client.connection.session import SeenHeight
 
 TELLER, ONE, OTHER = "maker", "plant", "utility"
 
 
-def told(height: int) -> Seen:
-    seen = Seen()
-    seen.take(height, Endpoint("127.0.0.1:1"))
+def told(height: int) -> SeenHeight:
+    seen = SeenHeight()
+    seen.claim(height, Endpoint("127.0.0.1:1"))
     return seen
 
 
@@ -51,6 +51,6 @@ def test_what_is_proven_is_never_given_up() -> None:
 def test_a_receipt_below_a_false_height_is_not_given_up_with_it() -> None:
     seen = told(1_000_000)
     seen.doubt(ONE, 10, needed=2)
-    seen.take(11, Endpoint("127.0.0.1:2"))
+    seen.claim(11, Endpoint("127.0.0.1:2"))
     seen.doubt(TELLER, 0, needed=2)
     assert seen.height == 11

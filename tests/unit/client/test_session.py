@@ -13,7 +13,7 @@ from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, LedgerError
 from twinledger.client.connection import attempts
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS, Deadline
-from twinledger.client.connection.nodes import Endpoint, Node, Nodes
+from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.connection.session import Session
 from twinledger.v1.ledger_service_pb2 import GetHeadResponse, GetReadHeightResponse
@@ -44,7 +44,7 @@ async def test_a_node_that_is_behind_says_so_over_a_slow_link_too(
     endpoint, tokens = Endpoint("127.0.0.1:1"), ReadTokens(None)
     session = Session(Nodes([endpoint], tokens), None)
     session.seen.prove(7)
-    node = replace(Node.at(endpoint, tokens), ledger=services)
+    node = replace(RemoteNode.at(endpoint, tokens), ledger=services)
     with refused(Code.HEIGHT_NOT_REACHED):
         await session._catch_up(node, Deadline(ATTEMPT_SECONDS))
     await node.channel.close(None)
@@ -63,7 +63,7 @@ async def test_a_node_need_not_catch_up_with_what_is_written_during_a_read() -> 
 
     services: Any = Overtaken(Clock())
     session.seen.prove(7)
-    node = replace(Node.at(endpoint, tokens), ledger=services)
+    node = replace(RemoteNode.at(endpoint, tokens), ledger=services)
     await session._catch_up(node, Deadline(ATTEMPT_SECONDS))
     assert session.nodes.reached(node) == 7
     await node.channel.close(None)
@@ -78,11 +78,11 @@ async def test_a_write_is_not_forgotten_for_answers_that_were_given_before_it() 
     class Asked:
         async def GetReadHeight(self, _: Any, timeout: float) -> GetReadHeightResponse:
             await asked.wait()
-            session.seen.take(8, writer)
+            session.seen.claim(8, writer)
             return GetReadHeightResponse(height=7)
 
     services: Any = Asked()
-    nodes = [replace(Node.at(each, tokens), ledger=services) for each in others]
+    nodes = [replace(RemoteNode.at(each, tokens), ledger=services) for each in others]
     await asyncio.gather(*(session._doubt(node) for node in nodes))
     assert session.seen.height == 8
     for node in nodes:

@@ -10,7 +10,7 @@ from tests.unit.client.test_agreement import session_of
 from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Expired, LedgerError
 from twinledger.client.connection import attempts
-from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 
 CLOCK = LedgerError(Code.TOKEN_EXPIRED, "a minute ago")
@@ -31,7 +31,7 @@ def own(session: Session, members: str) -> None:
 async def answering(*failures: LedgerError, members: str = "abcdefg") -> str:
     """The node whose answer is taken when the first ones fail like this."""
 
-    async def attempt(node: Node, _: float) -> str:
+    async def attempt(node: RemoteNode, _: float) -> str:
         position = int(node.endpoint.node_id[1:]) - 1
         if position < len(failures):
             raise failures[position]
@@ -78,7 +78,7 @@ async def test_it_takes_three_members_to_have_a_height_given_up() -> None:
     service, heights = SimpleNamespace(GetReadHeight=read_height), list[int]()
     async with session_of(8) as session:
         own(session, "aabcdefg")
-        session.seen.take(9, session.nodes.endpoints[-1])
+        session.seen.claim(9, session.nodes.endpoints[-1])
         for each in session.nodes.endpoints[:4]:
             node = SimpleNamespace(endpoint=each, address=each.address, ledger=service)
             await session._doubt(cast("Any", node))

@@ -3,11 +3,11 @@
 import pytest
 
 from twinledger.client import Code, LedgerError, OutcomeUnknown, SignedTransaction
-from twinledger.client.connection.failures import Expired, NotReached, NotTaken
+from twinledger.client.connection.failures import Expired, NotAccepted, NotReached
 from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, Deliveries
 from twinledger.client.sending.window import Window
 
-BUSY = NotTaken(Code.POOL_FULL)
+BUSY = NotAccepted(Code.POOL_FULL)
 GONE = LedgerError(Code.CONNECTION_LOST)
 
 

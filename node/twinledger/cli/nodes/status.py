@@ -15,7 +15,7 @@ from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.cli.shell.rendering import node_status_json
 from twinledger.client import NodeRole, NodeStatus
-from twinledger.client.connection.nodes import endpoints_of, ways_to
+from twinledger.client.connection.nodes import endpoints_named, endpoints_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.node_status import ask_status
 
@@ -73,7 +73,7 @@ def status(
 
         ways = own_endpoints(config)
     else:
-        ways = ways_to(name or "", endpoints_of(find_target(devnet, None, profile).trusted))
+        ways = endpoints_named(name or "", endpoints_of(find_target(devnet, None, profile).trusted))
     try:
         found = asyncio.run(ask_status(ways, find_caller(devnet, profile, key), seconds))
     except LedgerError as error:

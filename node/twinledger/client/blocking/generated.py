@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
 
-from twinledger.client.access import Access
+from twinledger.client.access import AccessControl
 from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
@@ -25,7 +25,7 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
-from twinledger.client.sending.many import ManyItem
+from twinledger.client.sending.pipeline import TransactionInput
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Direction, Twins
@@ -298,10 +298,10 @@ class SyncIdentities:
         return self._thread.iterate(self._async.list(member=member, after=after))
 
 
-class SyncAccess:
-    """`Access`, blocking."""
+class SyncAccessControl:
+    """`AccessControl`, blocking."""
 
-    def __init__(self, wrapped: Access, thread: LoopThread) -> None:
+    def __init__(self, wrapped: AccessControl, thread: LoopThread) -> None:
         self._async = wrapped
         self._thread = thread
 
@@ -319,7 +319,7 @@ class SyncAccess:
     ) -> TransactionReceipt:
         """Gives a subject permissions at and below a path, in place of those it was given there.
 
-        See `Access.grant`.
+        See `AccessControl.grant`.
         """
         return self._thread.run(
             self._async.grant(
@@ -348,7 +348,7 @@ class SyncAccess:
     ) -> TransactionReceipt:
         """Takes permissions from a subject at and below a path, whatever is granted there or above.
 
-        See `Access.revoke`.
+        See `AccessControl.revoke`.
         """
         return self._thread.run(
             self._async.revoke(
@@ -376,7 +376,7 @@ class SyncAccess:
     ) -> TransactionReceipt:
         """Takes the rule with this path, subject and effect out of the policy.
 
-        See `Access.drop`.
+        See `AccessControl.drop`.
         """
         return self._thread.run(
             self._async.drop(
@@ -405,7 +405,7 @@ class SyncAccess:
     ) -> TransactionReceipt:
         """Demands that so many of the parties sign what is done at and below a path.
 
-        See `Access.sign_off`.
+        See `AccessControl.sign_off`.
         """
         return self._thread.run(
             self._async.sign_off(
@@ -432,7 +432,7 @@ class SyncAccess:
     ) -> TransactionReceipt:
         """Lifts the sign-off at a path, with the signatures that it demands itself.
 
-        See `Access.lift`.
+        See `AccessControl.lift`.
         """
         return self._thread.run(
             self._async.lift(
@@ -455,7 +455,7 @@ class SyncAccess:
     ) -> TransactionReceipt:
         """Hands a twin over; `authors`: one who may, and an admin or operator of the new owner.
 
-        See `Access.transfer`.
+        See `AccessControl.transfer`.
         """
         return self._thread.run(
             self._async.transfer(
@@ -470,7 +470,7 @@ class SyncAccess:
     def policy(self, twin_id: str, *, timeout_seconds: float | None = None) -> TwinPolicy:
         """Reads a twin's policy, as far as the caller may see it; what is `partial` is not proven.
 
-        See `Access.policy`.
+        See `AccessControl.policy`.
         """
         return self._thread.run(self._async.policy(twin_id, timeout_seconds=timeout_seconds))
 
@@ -484,7 +484,7 @@ class SyncAccess:
     ) -> Explanation:
         """What an identity may do at a path, and which rule says so; the caller if none is named.
 
-        See `Access.explain`.
+        See `AccessControl.explain`.
         """
         return self._thread.run(
             self._async.explain(twin_id, path, identity=identity, timeout_seconds=timeout_seconds)
@@ -562,7 +562,7 @@ class SyncLedger:
         self._thread = thread
         self.twins: SyncTwins = SyncTwins(wrapped.twins, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)
-        self.access: SyncAccess = SyncAccess(wrapped.access, thread)
+        self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
 
     @property
     def chain_id(self) -> bytes:
@@ -682,7 +682,7 @@ class SyncLedger:
 
     def submit_many(
         self,
-        items: Iterable[ManyItem],
+        items: Iterable[TransactionInput],
         *,
         window: int = WINDOW,
         wait: Wait = Wait.COMMITTED,

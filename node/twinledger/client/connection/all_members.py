@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.nodes import Node, Nodes
+from twinledger.client.connection.nodes import Nodes, RemoteNode
 
 Answer = TypeVar("Answer")
 
@@ -15,7 +15,7 @@ _logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Agreed(Generic[Answer]):
+class ReportedAnswer(Generic[Answer]):
     """An answer, and the nodes that gave it.
 
     Attributes:
@@ -30,11 +30,11 @@ class Agreed(Generic[Answer]):
 
 
 async def ask_all(
-    nodes: Nodes, read: Callable[[Node, float], Awaitable[tuple[int, Answer]]], seconds: float
-) -> list[Agreed[Answer]]:
+    nodes: Nodes, read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]], seconds: float
+) -> list[ReportedAnswer[Answer]]:
     """Returns one answer per member, leaving out nodes that time out or return an error."""
 
-    async def ask(ways: list[Node]) -> tuple[str, Agreed[Answer]] | None:
+    async def ask(ways: list[RemoteNode]) -> tuple[str, ReportedAnswer[Answer]] | None:
         deadline = Deadline(seconds)  # for the node, not for each of its certificates
         for node in ways:
             try:
@@ -43,18 +43,18 @@ async def ask_all(
                 _logger.debug("%s gives no answer that counts: %s", node.endpoint, error)
                 continue
             name = node.endpoint.node_id or node.address
-            return nodes.owner(node), Agreed(answer, height, (name,))
+            return nodes.owner(node), ReportedAnswer(answer, height, (name,))
         return None
 
-    by_member: dict[str, Agreed[Answer]] = {}
-    for member, answer in filter(None, await asyncio.gather(*map(ask, nodes.ways()))):
+    by_member: dict[str, ReportedAnswer[Answer]] = {}
+    for member, answer in filter(None, await asyncio.gather(*map(ask, nodes.by_address()))):
         if member not in by_member or by_member[member].height < answer.height:
             by_member[member] = answer
     return list(by_member.values())
 
 
 async def confirmed_height(
-    nodes: Nodes, read: Callable[[Node, float], Awaitable[tuple[int, None]]], seconds: float
+    nodes: Nodes, read: Callable[[RemoteNode, float], Awaitable[tuple[int, None]]], seconds: float
 ) -> int:
     """The greatest height that more members have than may lie; 0 if too few answer."""
     heights = sorted(each.height for each in await ask_all(nodes, read, seconds))

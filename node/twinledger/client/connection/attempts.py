@@ -15,17 +15,17 @@ from contextlib import suppress
 from typing import Final, TypeVar, cast
 
 from twinledger.client.connection.failures import (
-    HELD,
-    NOT_KNOWN,
+    NO_ANSWER,
+    NOT_STORED,
     REFUSED_FOR_NOW,
     RETRYABLE,
     NoEffect,
+    NotAccepted,
     NotReached,
-    NotTaken,
     Unconfirmed,
     from_answer,
 )
-from twinledger.client.connection.nodes import Node, Nodes
+from twinledger.client.connection.nodes import Nodes, RemoteNode
 from twinledger.ledger.errors import Code, LedgerError
 
 Answer = TypeVar("Answer")
@@ -97,7 +97,7 @@ class Refusals:
         self._nodes = nodes
         self._undecided: set[str] = set()
         self._busy: set[str] = set()
-        self._refused: dict[Node, LedgerError] = {}
+        self._refused: dict[RemoteNode, LedgerError] = {}
         self._silent: set[str] = set()
 
     @property
@@ -111,26 +111,28 @@ class Refusals:
             # One that is silent or busy may have the transaction, or get it from a liar later.
             return LedgerError(refusal.code, f"{refusal.detail}; only {_say_so(agreeing)}")
         explained = _explained(refusal, agreeing, believed=False)
-        if isinstance(refusal, NotTaken) and self._busy - {node.address for node in self._refused}:
+        if isinstance(refusal, NotAccepted) and self._busy - {
+            node.address for node in self._refused
+        }:
             return Unconfirmed(explained.code, explained.detail)
         return explained
 
-    def _best(self) -> Node | None:
+    def _best(self) -> RemoteNode | None:
         """The node that looked furthest into the request; of those, the first of most members."""
 
-        def weight(node: Node) -> tuple[int, int]:
+        def weight(node: RemoteNode) -> tuple[int, int]:
             return _depth(self._refused[node]), self._members(self._agreeing(node))
 
         return max(self._refused, key=weight, default=None)
 
-    def _agreeing(self, node: Node) -> list[Node]:
+    def _agreeing(self, node: RemoteNode) -> list[RemoteNode]:
         """The nodes that refused as `node` did, itself included."""
         return [other for other, each in self._refused.items() if _same(each, self._refused[node])]
 
-    def _members(self, nodes: Collection[Node]) -> int:
+    def _members(self, nodes: Collection[RemoteNode]) -> int:
         return len({self._nodes.owner(node) for node in nodes})
 
-    def next(self) -> Node:
+    def next(self) -> RemoteNode:
         """The node to ask now.
 
         Raises:
@@ -139,16 +141,16 @@ class Refusals:
         node = self.another(())
         if node is None:
             refusal = cast("LedgerError", self.best)
-            self.overrule(cast("Node", self._best()), refusal.code)
+            self.overrule(cast("RemoteNode", self._best()), refusal.code)
             raise refusal
         return node
 
-    def another(self, busy: Collection[Node]) -> Node | None:
+    def another(self, busy: Collection[RemoteNode]) -> RemoteNode | None:
         """A node to ask besides `busy`, if there is one."""
         without = {node.address for node in (*busy, *self._refused)}
         return self._nodes.first(without | self._silent if self._refused else without)
 
-    def note(self, node: Node, failure: LedgerError) -> None:
+    def note(self, node: RemoteNode, failure: LedgerError) -> None:
         """Notes what came of asking `node`.
 
         Raises:
@@ -166,14 +168,14 @@ class Refusals:
             if self._members(agreeing) >= self._nodes.needed > 1:
                 self.overrule(node, failure.code)
                 raise _explained(failure, agreeing, believed=True)
-        elif self._refused and failure.code in NOT_KNOWN:
+        elif self._refused and failure.code in NO_ANSWER:
             # Whoever made a mistake need not wait for nodes that are down to learn of it.
             self._silent.add(node.address)
 
-    def overrule(self, by: Node, code: Code | None = None) -> None:
+    def overrule(self, by: RemoteNode, code: Code | None = None) -> None:
         """Names and leaves each node that refused what `by` answers, or refuses with `code`."""
         for node, refusal in self._refused.items():
-            if refusal.code is not code and refusal.code not in HELD:
+            if refusal.code is not code and refusal.code not in NOT_STORED:
                 does = f"refuses with {code}" if code else "answers"
                 _logger.warning(
                     "%s refused what %s %s: %s", node.endpoint, by.endpoint, does, refusal
@@ -197,12 +199,12 @@ def _same(one: LedgerError, other: LedgerError) -> bool:
     return one.code is other.code and isinstance(one, NoEffect) == isinstance(other, NoEffect)
 
 
-def _say_so(nodes: Sequence[Node]) -> str:
+def _say_so(nodes: Sequence[RemoteNode]) -> str:
     names = " and ".join(str(node.endpoint) for node in nodes)
     return f"{names} say so" if len(nodes) > 1 else f"{names} says so"
 
 
-def _explained(refusal: LedgerError, by: Sequence[Node], *, believed: bool) -> LedgerError:
+def _explained(refusal: LedgerError, by: Sequence[RemoteNode], *, believed: bool) -> LedgerError:
     """The refusal, and whose clock is wrong when it is about that."""
     if refusal.code is not Code.TOKEN_EXPIRED:
         return refusal
@@ -241,14 +243,14 @@ class Attempts:
         self._mistake: LedgerError | None = None
         self.refusals: Refusals = Refusals(nodes)
 
-    async def run(self, attempt: Callable[[Node, float], Awaitable[Answer]]) -> Answer:
+    async def run(self, attempt: Callable[[RemoteNode, float], Awaitable[Answer]]) -> Answer:
         """Calls `attempt(node, seconds)` until it succeeds.
 
         Raises:
             LedgerError: what nodes refuse for good; what keeps TLS from working, when that is why;
                 else the last failure before the deadline.
         """
-        tries: dict[asyncio.Task[Answer], Node] = {}
+        tries: dict[asyncio.Task[Answer], RemoteNode] = {}
         try:
             while True:
                 node = self._another(tries.values()) if tries else self.refusals.next()
@@ -269,12 +271,12 @@ class Attempts:
                 task.cancel()
             await asyncio.gather(*tries, return_exceptions=True)
 
-    def _another(self, busy: Collection[Node]) -> Node | None:
+    def _another(self, busy: Collection[RemoteNode]) -> RemoteNode | None:
         enough = len(busy) == _AT_ONCE or not self._deadline.remaining
         return None if enough else self.refusals.another(busy)
 
     async def _ended(
-        self, tries: Mapping[asyncio.Task[Answer], Node]
+        self, tries: Mapping[asyncio.Task[Answer], RemoteNode]
     ) -> Collection[asyncio.Task[Answer]]:
         """The tries that have ended; none when it takes long."""
         ended, _ = await asyncio.wait(
@@ -287,7 +289,7 @@ class Attempts:
         return ended
 
     async def _failed(
-        self, node: Node, failure: LedgerError, others: Collection[asyncio.Task[Answer]]
+        self, node: RemoteNode, failure: LedgerError, others: Collection[asyncio.Task[Answer]]
     ) -> None:
         """Returns when the next node may be asked, or one of `others` has ended.
 

@@ -3,7 +3,7 @@
 ::
 
     LedgerError              a code from the catalogue; everything below is one
-    |-- NotTaken             the node has not taken the request: it refused it
+    |-- NotAccepted             the node has not taken the request: it refused it
     |   `-- NotReached       no connection came about, so it knows nothing of the request
     |-- NoEffect             the transaction has no effect and never will
     |   |-- Rejected         a block holds it, without effect; carries the receipt
@@ -14,20 +14,17 @@
 import asyncio
 from collections.abc import Coroutine, Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
 import grpc
 import grpc.aio
 from google.protobuf.message import DecodeError
 from google.rpc import error_details_pb2, status_pb2
 
+from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
-
-if TYPE_CHECKING:
-    from twinledger.client.records.receipts import TransactionReceipt
-    from twinledger.client.sending.transactions import SignedTransaction
 
 Answer = TypeVar("Answer")
 Call = TypeVar("Call", bound=grpc.aio.Call)
@@ -54,10 +51,10 @@ REFUSED_FOR_NOW: Final = frozenset(
 )
 """The node did not take the request; it, or another node, may do so later."""
 
-NOT_KNOWN: Final = frozenset({Code.CONNECTION_LOST, Code.OUTCOME_UNKNOWN})
+NO_ANSWER: Final = frozenset({Code.CONNECTION_LOST, Code.OUTCOME_UNKNOWN})
 """The node may have taken the request."""
 
-HELD: Final = frozenset(
+NOT_STORED: Final = frozenset(
     {
         Code.BLOCK_NOT_FOUND,
         Code.EVIDENCE_NOT_FOUND,
@@ -67,7 +64,7 @@ HELD: Final = frozenset(
 )
 """The node does not hold it; another may, and both are right."""
 
-MISTAKEN: Final = frozenset(
+TLS_MISCONFIGURED: Final = frozenset(
     {
         Code.TLS_REQUIRED,
         Code.TLS_MISSING,
@@ -77,7 +74,7 @@ MISTAKEN: Final = frozenset(
 )
 """No connection came about, and none will before somebody changes something."""
 
-RETRYABLE: Final = REFUSED_FOR_NOW | NOT_KNOWN
+RETRYABLE: Final = REFUSED_FOR_NOW | NO_ANSWER
 
 _CONNECTION_STATUSES: Final = frozenset(
     {
@@ -91,11 +88,13 @@ _CONNECTION_STATUSES: Final = frozenset(
 )
 
 
-_MAYBE_TAKEN: Final = NOT_KNOWN | {Code.INTERNAL}
+_MAYBE_ACCEPTED: Final = NO_ANSWER | {Code.INTERNAL}
 """What a node may also say after it has taken a request. INTERNAL stands for codes that this client
 does not know, too."""
 
-_AT_THE_DOOR: Final = frozenset({Code.TOKEN_EXPIRED, Code.TOKEN_MISSING, Code.TIME_UNCERTAIN})
+_AUTHENTICATION_FAILURES: Final = frozenset(
+    {Code.TOKEN_EXPIRED, Code.TOKEN_MISSING, Code.TIME_UNCERTAIN}
+)
 """Only said before anything of a call is read. Other refusals may also cut off an open stream."""
 
 _NEVER_SENT: Final = ("failed to connect to all addresses", "DNS resolution failed")
@@ -106,11 +105,11 @@ _RETRY_AFTER_US_MAX: Final = 5_000_000
 """No node asks for a longer delay (DISK_LOW does for this one). Whoever does means to keep us."""
 
 
-class NotTaken(LedgerError):  # noqa: N818 - it is a state of the request
+class NotAccepted(LedgerError):  # noqa: N818 - it is a state of the request
     """The node has not taken the request. Only its own word, or no connection, says so."""
 
 
-class NotReached(NotTaken):
+class NotReached(NotAccepted):
     """No connection came about, so the node has taken nothing."""
 
 
@@ -136,27 +135,12 @@ class Rejected(NoEffect):
         receipt: Where it stands and which operation failed.
     """
 
-    def __init__(self, code: Code, detail: str, receipt: "TransactionReceipt") -> None:
+    def __init__(self, code: Code, detail: str, receipt: TransactionReceipt) -> None:
         super().__init__(code, detail)
         self.receipt = receipt
 
 
-class OutcomeUnknown(LedgerError):  # noqa: N818 - named as the design names it
-    """Some node may have the transaction, and none tells what became of it. Send the same again.
-
-    Attributes:
-        transaction: What was sent; `await ledger.send(error.transaction)` asks again.
-        transaction_id: Its id.
-    """
-
-    def __init__(self, transaction: "SignedTransaction", detail: str = "") -> None:
-        known = f"transaction {transaction.id.hex()}"
-        super().__init__(Code.OUTCOME_UNKNOWN, f"{known}; {detail}" if detail else known)
-        self.transaction = transaction
-        self.transaction_id: bytes = transaction.id
-
-
-class Ending:
+class FinalStatus:
     """Keeps what a node says when it ends a call that is still written to.
 
     When a message fails for just that reason, gRPC forgets what the node said and calls it an error
@@ -244,7 +228,7 @@ def from_rpc(error: grpc.aio.AioRpcError, address: str) -> LedgerError:
 
 def is_unread(failure: LedgerError) -> bool:
     """Whether a node has read nothing that was written to a stream which ended so."""
-    refused = isinstance(failure, NotTaken) and failure.code in _AT_THE_DOOR
+    refused = isinstance(failure, NotAccepted) and failure.code in _AUTHENTICATION_FAILURES
     return refused or isinstance(failure, NotReached)
 
 
@@ -279,5 +263,5 @@ def _build(code: str, message: str, retry_after_us: int) -> LedgerError:
     # LedgerError puts the code's sentence before the detail again.
     sentence = CATALOGUE[Code(code)].sentence
     detail = message.removeprefix(sentence).removeprefix(": ").removesuffix(".")
-    kind = LedgerError if code in _MAYBE_TAKEN else NotTaken
+    kind = LedgerError if code in _MAYBE_ACCEPTED else NotAccepted
     return kind(Code(code), detail, retry_after_us)

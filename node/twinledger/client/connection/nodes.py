@@ -74,7 +74,7 @@ def endpoints_of(profile: Profile) -> list[Endpoint]:
     ]
 
 
-def ways_to(name: str, endpoints: Iterable[Endpoint]) -> list[Endpoint]:
+def endpoints_named(name: str, endpoints: Iterable[Endpoint]) -> list[Endpoint]:
     """Those that lead to one node, by its id or client address.
 
     Raises:
@@ -89,7 +89,7 @@ def ways_to(name: str, endpoints: Iterable[Endpoint]) -> list[Endpoint]:
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class RemoteNode:
     """One node as a client sees it: where it is and its services."""
 
     endpoint: Endpoint
@@ -105,7 +105,7 @@ class Node:
         return self.endpoint.address
 
     @classmethod
-    def at(cls, endpoint: Endpoint, tokens: ReadTokens) -> "Node":
+    def at(cls, endpoint: Endpoint, tokens: ReadTokens) -> "RemoteNode":
         """The node there, called with `tokens`; nothing is sent until the first call.
 
         Raises:
@@ -134,7 +134,7 @@ class Nodes:
         if not self._endpoints:
             raise LedgerError(Code.BAD_REQUEST, "a client needs the address of at least one node")
         self._tokens = tokens
-        self._open: dict[Endpoint, Node] = {}
+        self._open: dict[Endpoint, RemoteNode] = {}
         self._reached: dict[str, int] = {}
         self._members: dict[str, str] = {}
         self._closed = False
@@ -153,15 +153,15 @@ class Nodes:
         return tuple(self._endpoints)
 
     @property
-    def current(self) -> Node:
+    def current(self) -> RemoteNode:
         """The node to talk to now.
 
         Raises:
             LedgerError: as `first` does.
         """
-        return cast("Node", self.first())
+        return cast("RemoteNode", self.first())
 
-    def first(self, without: Collection[str] = ()) -> Node | None:
+    def first(self, without: Collection[str] = ()) -> RemoteNode | None:
         """The first node whose address is not in `without`; None when there is no other.
 
         A node whose record has an unusable certificate is passed over: it must not keep a client
@@ -253,14 +253,14 @@ class Nodes:
         except LedgerError:
             return False  # its record has an unusable certificate
 
-    def _opened(self, endpoint: Endpoint) -> Node:
+    def _opened(self, endpoint: Endpoint) -> RemoteNode:
         if endpoint not in self._open:
-            self._open[endpoint] = Node.at(endpoint, self._tokens)
+            self._open[endpoint] = RemoteNode.at(endpoint, self._tokens)
         return self._open[endpoint]
 
-    def ways(self) -> list[list[Node]]:
+    def by_address(self) -> list[list[RemoteNode]]:
         """Every node, by the ways to it in the order they are tried."""
-        found: dict[str, list[Node]] = {address: [] for address in self.addresses}
+        found: dict[str, list[RemoteNode]] = {address: [] for address in self.addresses}
         for endpoint in self._endpoints:
             with suppress(LedgerError):  # BAD_CERTIFICATE
                 found[endpoint.address].append(self._opened(endpoint))
@@ -272,7 +272,7 @@ class Nodes:
         Raises:
             LedgerError: NO_SUCH_NODE, naming those there are.
         """
-        return Nodes(ways_to(name, self._endpoints), self._tokens)
+        return Nodes(endpoints_named(name, self._endpoints), self._tokens)
 
     async def mistakes(self) -> list[LedgerError | None]:
         """For every address: what keeps TLS from working there, if that can be told."""
@@ -314,7 +314,7 @@ class Nodes:
         """Whose the nodes are, by address."""
         self._members = dict(members)
 
-    def owner(self, node: Node) -> str:
+    def owner(self, node: RemoteNode) -> str:
         """The member whose node it is; where that is not known, each node is its own."""
         return self._members.get(node.address, node.address)
 
@@ -329,15 +329,15 @@ class Nodes:
         known = len(self.owners)
         return min(known, needed(len(set(self._members.values())) or known))
 
-    def reached(self, node: Node) -> int:
+    def reached(self, node: RemoteNode) -> int:
         """The height that `node` is known to have executed."""
         return self._reached.get(node.address, 0)
 
-    def note_reached(self, node: Node, height: int) -> None:
+    def note_reached(self, node: RemoteNode, height: int) -> None:
         """Remembers that `node` has executed `height`."""
         self._reached[node.address] = max(height, self.reached(node))
 
-    def leave(self, node: Node) -> None:
+    def leave(self, node: RemoteNode) -> None:
         """Puts `node` behind all others: it is asked again when they have failed."""
         # A node that comes back after a restart may execute again what it had executed before.
         self._reached.pop(node.address, None)

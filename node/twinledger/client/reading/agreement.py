@@ -12,10 +12,10 @@ from typing import Final, TypeVar
 
 import grpc.aio
 
-from twinledger.client.connection.all_members import Agreed, ask_all, confirmed_height
+from twinledger.client.connection.all_members import ReportedAnswer, ask_all, confirmed_height
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import end_if_cancelled
-from twinledger.client.connection.nodes import Node, needed
+from twinledger.client.connection.nodes import RemoteNode, needed
 from twinledger.client.connection.session import Session
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
@@ -32,9 +32,9 @@ _PAUSE_SECONDS: Final = 0.3
 async def agreed(
     session: Session,
     members: int,
-    read: Callable[[Node, float], Awaitable[tuple[int, Answer]]],
+    read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]],
     timeout_seconds: float | None = None,
-) -> Agreed[Answer]:
+) -> ReportedAnswer[Answer]:
     """Asks every member's node; returns the newest answer that enough of them give.
 
     Args:
@@ -75,7 +75,7 @@ async def executed_height(session: Session) -> int:
     confirm nothing, or a height that never comes.
     """
 
-    async def read(node: Node, seconds: float) -> tuple[int, None]:
+    async def read(node: RemoteNode, seconds: float) -> tuple[int, None]:
         deadline, patience = Deadline(seconds), Deadline(seconds * 2 / 3)
         try:
             asked = node.ledger.GetReadHeight(GetReadHeightRequest(), timeout=patience.remaining)
@@ -91,12 +91,12 @@ async def executed_height(session: Session) -> int:
     )
 
 
-def _alike(answers: list[Agreed[Answer]], least: int) -> Agreed[Answer] | None:
+def _alike(answers: list[ReportedAnswer[Answer]], least: int) -> ReportedAnswer[Answer] | None:
     """The newest answer that `least` nodes give, or else the one that most give.
 
     Its height is one that an honest node has, for no more than `least - 1` may lie.
     """
-    groups: list[list[Agreed[Answer]]] = []
+    groups: list[list[ReportedAnswer[Answer]]] = []
     for each in answers:
         group = next((group for group in groups if group[0].answer == each.answer), None)
         if group is None:
@@ -104,11 +104,11 @@ def _alike(answers: list[Agreed[Answer]], least: int) -> Agreed[Answer] | None:
         else:
             group.append(each)
 
-    def height(group: list[Agreed[Answer]]) -> int:
+    def height(group: list[ReportedAnswer[Answer]]) -> int:
         return sorted((each.height for each in group), reverse=True)[:least][-1]
 
     if not groups:
         return None
     best = max(groups, key=lambda group: (min(len(group), least), height(group)))
     nodes = tuple(name for each in best for name in each.nodes)
-    return Agreed(best[0].answer, height(best), nodes)
+    return ReportedAnswer(best[0].answer, height(best), nodes)

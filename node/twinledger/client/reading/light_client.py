@@ -7,16 +7,17 @@ name of what is wrong and the node that said it, and that node is left.
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import Any, Final, TypeVar, cast
 
-from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Question, answers
 from twinledger.client.proofs import head as head_question
+from twinledger.client.proofs import state as state_question
 from twinledger.client.reading.head_file import HeadFile
-from twinledger.client.reading.truncated_head import naming_truncation
+from twinledger.client.reading.truncated_head import detecting_truncation
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.cosignature import timestamp_s
@@ -34,6 +35,9 @@ OLD_SECONDS: Final = 60.0
 that is older hides what came since, or too few members sign: another node is asked. So it is when
 a head is dated as far ahead: clocks were wrong, and it may be of any age."""
 
+KEYS_PER_QUESTION: Final = 500
+"""Keys asked for in one question; a node takes twice as many."""
+
 _KEEP_SECONDS: Final = 5.0
 """How often the head is written to disk at most, besides when the client is closed."""
 
@@ -42,7 +46,7 @@ Checked = TypeVar("Checked")
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
+class VerifiedClaim:
     """A claim that was verified.
 
     Attributes:
@@ -59,7 +63,7 @@ class Answered:
 
 
 @dataclass(frozen=True, slots=True)
-class _Moved:
+class _ProvenHead:
     """A proven head.
 
     Attributes:
@@ -78,13 +82,14 @@ class _Moved:
     time_us: int
     uncertified_height: int
     is_old: bool
-    answered: Answered | None = None
+    answered: VerifiedClaim | None = None
 
 
-class Light:
+class LightClient:
     """The newest certified head that this client has seen.
 
     Attributes:
+        session: The session over which it asks.
         standing: The head, with the consortium after it; None before the first.
         uncertified_height: What a node says to have executed when nothing newer than the head can
             be certified; 0 while the head is new.
@@ -96,7 +101,7 @@ class Light:
         moved: Callable[[TrustState], Awaitable[None]],
     ) -> None:
         """`moved` is told the first head and every newer one, before anything is read under it."""
-        self._session = session
+        self.session: Session = session
         self._moved = moved
         self._file: HeadFile | None = None
         self._unkept: bytes = b""
@@ -115,7 +120,7 @@ class Light:
             LedgerError: CONFIG_INVALID, WRONG_CHAIN.
         """
         self._file = file
-        self.standing = file.load(self._session.chain_id) if file else None
+        self.standing = file.load(self.session.chain_id) if file else None
 
     async def fresh(
         self,
@@ -148,7 +153,7 @@ class Light:
         min_height: int = 0,
         hint_height: int = 0,
         now: bool = True,
-    ) -> Answered:
+    ) -> VerifiedClaim:
         """Asks for a claim and verifies it under a head that certifies all that was seen.
 
         Args:
@@ -184,17 +189,48 @@ class Light:
                 raise
             return answered
 
+    @property
+    def certified_height(self) -> int:
+        """The height of the newest certified head that was seen; -1 before the first."""
+        return self.standing.size - 1 if self.standing else -1
+
+    async def height(self, min_height: int = 0) -> int:
+        """The height of the newest certified head."""
+        standing = await self.fresh(min_height)
+        return standing.size - 1
+
+    async def state(
+        self,
+        keys: Iterable[bytes],
+        timeout_seconds: float | None,
+        *,
+        min_height: int = 0,
+        hint_height: int = 0,
+    ) -> tuple[dict[bytes, bytes | None], int]:
+        """What keys of the state have, None for nothing, and the height they were proven at."""
+        asked = sorted(set(keys))
+        values: dict[bytes, bytes | None] = {}
+        height = min_height
+        for start in range(0, len(asked), KEYS_PER_QUESTION):
+            question = state_question(asked[start : start + KEYS_PER_QUESTION])
+            found = await self.ask(
+                question, timeout_seconds, min_height=height, hint_height=hint_height
+            )
+            values |= {each.key: each.value for each in found.claim.values}
+            height = found.height
+        return values, height
+
     async def _ask_under(
         self, standing: TrustState, question: Question, now: bool, timeout_seconds: float | None
-    ) -> Answered:
+    ) -> VerifiedClaim:
         message, certificate = question.to_message(0), self._certificate
         message.under_size = standing.size
 
-        async def attempt(node: Node, seconds: float) -> Answered:
+        async def attempt(node: RemoteNode, seconds: float) -> VerifiedClaim:
             raw = (await node.ledger.Prove(message, timeout=seconds)).claim
             return await _verified(node, _answered, raw, question, standing, certificate, now)
 
-        return await self._session.ask(attempt, timeout_seconds)
+        return await self.session.ask(attempt, timeout_seconds)
 
     async def close(self) -> None:
         """Writes what is not written yet."""
@@ -207,7 +243,7 @@ class Light:
         return self.standing
 
     def _least(self, min_height: int, seen: bool) -> int:
-        return max(min_height, self._session.seen.height if seen else 0)
+        return max(min_height, self.session.seen.height if seen else 0)
 
     def _serves(self, least: int, since: float) -> bool:
         """Whether the head is young enough for what began at `since`, and certifies enough."""
@@ -222,7 +258,7 @@ class Light:
         *,
         now: bool = True,
         seen: bool = True,
-    ) -> Answered | None:
+    ) -> VerifiedClaim | None:
         """Moves on to the newest head unless the one that is known serves.
 
         Returns:
@@ -250,19 +286,19 @@ class Light:
         question: Question | None,
         now: bool,
         seen: bool,
-    ) -> _Moved:
-        heads: list[_Moved] = []
+    ) -> _ProvenHead:
+        heads: list[_ProvenHead] = []
 
-        async def attempt(node: Node, seconds: float) -> _Moved:
+        async def attempt(node: RemoteNode, seconds: float) -> _ProvenHead:
             least = self._least(min_height, seen)
             message = (question or head_question()).to_message(before.size if before else 0)
             message.min_height, message.settled = least, True
             message.with_head = question is not None
-            async with naming_truncation(node, seconds, before):
+            async with detecting_truncation(node, seconds, before):
                 answer = await node.ledger.Prove(message, timeout=seconds)
                 raw = answer.bundle
                 standing = await _verified(
-                    node, light_client.follow, raw, self._session.chain_id, before
+                    node, light_client.follow, raw, self.session.chain_id, before
                 )
             if standing.size <= least:
                 said = f"{node.address} proves no head above height {least}"
@@ -270,7 +306,7 @@ class Light:
             bundle = Bundle.decode(raw)
             certificate, claim = bundle.head.certificate, cast("HeadClaim", bundle.claim)
             age = time.time() - signed_at_s(certificate)
-            found = _Moved(
+            found = _ProvenHead(
                 bundle=raw,
                 standing=standing,
                 certificate=certificate,
@@ -288,7 +324,7 @@ class Light:
             checked = (answer.claim, question, standing, certificate, now)
             return replace(found, answered=await _verified(node, _answered, *checked))
 
-        read = self._session.read if seen else self._session.ask
+        read = self.session.read if seen else self.session.ask
         try:
             return await read(attempt, timeout_seconds)
         except LedgerError:
@@ -299,10 +335,10 @@ class Light:
             above = max(head.uncertified_height for head in heads)
             return replace(newest, uncertified_height=above)
 
-    async def _take(self, found: _Moved, before: TrustState | None) -> None:
+    async def _take(self, found: _ProvenHead, before: TrustState | None) -> None:
         self.uncertified_height, self._certificate = found.uncertified_height, found.certificate
         limits = found.standing.consortium.limits
-        self._session.time.prove(found.time_us, limits.max_lifetime_us)
+        self.session.time.prove(found.time_us, limits.max_lifetime_us)
         newer = before is None or found.standing.size > before.size
         if newer or not self._told:
             # The file's head too: the profile beside it may be older than that.
@@ -325,7 +361,7 @@ class Light:
             self._unkept = b""
 
 
-async def _verified(node: Node, check: Callable[..., Checked], *args: Any) -> Checked:
+async def _verified(node: RemoteNode, check: Callable[..., Checked], *args: Any) -> Checked:
     """Checks in a thread: signatures take a while, and other calls go on meanwhile."""
     try:
         return await asyncio.to_thread(check, *args)
@@ -342,7 +378,7 @@ def signed_at_s(certificate: bytes) -> int:
 
 def _answered(
     raw: bytes, question: Question, standing: TrustState, certificate: bytes, now: bool
-) -> Answered:
+) -> VerifiedClaim:
     claim, told = light_client.check_bare_claim(raw, standing)
     height = standing.size - 1
     if not answers(claim, question):
@@ -350,4 +386,4 @@ def _answered(
     if now and told.header.height != height:
         said = f"it is of height {told.header.height}, not of the newest certified {height}"
         raise LedgerError(Code.HEAD_ROLLED_BACK, said)
-    return Answered(claim, told.header, height, certificate)
+    return VerifiedClaim(claim, told.header, height, certificate)

@@ -7,14 +7,14 @@ from collections.abc import AsyncGenerator, Sequence
 from typing import Final
 
 from twinledger.client import wire
-from twinledger.client.connection.nodes import Node
-from twinledger.client.connection.session import Session, Settle
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
 from twinledger.client.reading import streams
 from twinledger.client.reading.single_node import read_block, read_consortium, read_proposals
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState, identity_from_message
-from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
+from twinledger.client.records.receipts import Cursor, ProveReceipt, Stage, TransactionStatus
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
@@ -34,7 +34,7 @@ class PlainReads:
     async def twin(self, twin_id: str, timeout_seconds: float | None) -> Twin:
         """A twin."""
 
-        async def attempt(node: Node, seconds: float) -> Twin:
+        async def attempt(node: RemoteNode, seconds: float) -> Twin:
             request = wire.request(
                 twin_service_pb2.GetTwinRequest,
                 twin_id=twin_id,
@@ -48,7 +48,7 @@ class PlainReads:
     async def twins(self, request: twin_service_pb2.ListTwinsRequest) -> AsyncGenerator[Twin, None]:
         """Twins without properties and relationships, page after page."""
 
-        async def attempt(node: Node, seconds: float) -> tuple[list[Twin], str]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[list[Twin], str]:
             page = await node.twins.ListTwins(request, timeout=seconds)
             return [Twin.from_message(each, page.height) for each in page.twins], page.next_after_id
 
@@ -64,7 +64,7 @@ class PlainReads:
     ) -> AsyncGenerator[TwinUpdate, None]:
         """A twin's updates, page after page."""
 
-        async def attempt(node: Node, seconds: float) -> tuple[list[TwinUpdate], int]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[list[TwinUpdate], int]:
             page = await node.twins.GetHistory(request, timeout=seconds)
             return [TwinUpdate.from_message(each) for each in page.updates], page.current_version
 
@@ -81,7 +81,7 @@ class PlainReads:
     ) -> Trace:
         """What lies up or down the relationships."""
 
-        async def attempt(node: Node, seconds: float) -> Trace:
+        async def attempt(node: RemoteNode, seconds: float) -> Trace:
             return Trace.from_message(await node.twins.Trace(request, timeout=seconds))
 
         return await self._session.read(attempt, timeout_seconds)
@@ -91,16 +91,20 @@ class PlainReads:
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Updates as they happen."""
         begin = after or await streams.newest(self._session)
-        async for update in streams.watch(self._session, twin_ids, prefix, begin):
+        async for update in streams.watch(
+            self._session, twin_ids, prefix, begin, streams.unchecked
+        ):
             yield update
 
     async def transaction(
         self, transaction_id: bytes, timeout_seconds: float | None
     ) -> TransactionStatus:
         """What is known of a transaction."""
-        return await get_transaction(self._session, transaction_id, timeout_seconds, self.settled)
+        return await get_transaction(
+            self._session, transaction_id, timeout_seconds, self.prove_receipt
+        )
 
-    async def settled(
+    async def prove_receipt(
         self, status: TransactionStatus, timeout_seconds: float | None
     ) -> TransactionStatus:
         """What a node has told of a transaction that it says is certified."""
@@ -110,7 +114,7 @@ class PlainReads:
     async def block(self, height: int, timeout_seconds: float | None) -> Block:
         """A block."""
 
-        async def attempt(node: Node, seconds: float) -> Block:
+        async def attempt(node: RemoteNode, seconds: float) -> Block:
             return await read_block(node, seconds, height)
 
         return await self._session.read(attempt, timeout_seconds)
@@ -123,7 +127,7 @@ class PlainReads:
     async def head(self, timeout_seconds: float | None) -> Head:
         """The newest block."""
 
-        async def attempt(node: Node, seconds: float) -> Head:
+        async def attempt(node: RemoteNode, seconds: float) -> Head:
             request = ledger_service_pb2.GetHeadRequest()
             return Head.from_message(await node.ledger.GetHead(request, timeout=seconds))
 
@@ -133,7 +137,7 @@ class PlainReads:
         """A twin's policy."""
         request = wire.request(twin_service_pb2.GetAccessRequest, twin_id=twin_id)
 
-        async def attempt(node: Node, seconds: float) -> TwinPolicy:
+        async def attempt(node: RemoteNode, seconds: float) -> TwinPolicy:
             return TwinPolicy.from_message(await node.twins.GetAccess(request, timeout=seconds))
 
         return await self._session.read(attempt, timeout_seconds)
@@ -146,7 +150,7 @@ class PlainReads:
             twin_service_pb2.ExplainAccessRequest, twin_id=twin_id, path=path, identity=identity
         )
 
-        async def attempt(node: Node, seconds: float) -> Explanation:
+        async def attempt(node: RemoteNode, seconds: float) -> Explanation:
             answer = await node.twins.ExplainAccess(request, timeout=seconds)
             return Explanation.from_message(answer)
 
@@ -169,7 +173,7 @@ class PlainReads:
     ) -> AsyncGenerator[IdentityRecord, None]:
         """Identities, page after page."""
 
-        async def attempt(node: Node, seconds: float) -> tuple[list[IdentityRecord], str]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[list[IdentityRecord], str]:
             page = await node.consortium.ListIdentities(request, timeout=seconds)
             found = [identity_from_message(each) for each in page.identities]
             return found, page.next_after_identity
@@ -183,13 +187,16 @@ class PlainReads:
 
 
 async def get_transaction(
-    session: Session, transaction_id: bytes, timeout_seconds: float | None, settled: Settle
+    session: Session,
+    transaction_id: bytes,
+    timeout_seconds: float | None,
+    prove_receipt: ProveReceipt,
 ) -> TransactionStatus:
     """What is known of a transaction; that there is no receipt takes several nodes."""
     request = wire.request(ledger_service_pb2.GetTransactionRequest, transaction_id=transaction_id)
     stages: dict[str, Stage] = {}  # by member
 
-    async def attempt(node: Node, seconds: float) -> TransactionStatus:
+    async def attempt(node: RemoteNode, seconds: float) -> TransactionStatus:
         response = await node.ledger.GetTransaction(request, timeout=seconds)
         status = TransactionStatus.from_message(response.status)
         if status.transaction_id != transaction_id:
@@ -199,7 +206,7 @@ async def get_transaction(
                 raise LedgerError(Code.ANSWER_UNPROVEN, f"{status.stage} without a receipt")
             stages[session.nodes.owner(node)] = status.stage
             raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
-        status = await settled(status, seconds)
+        status = await prove_receipt(status, seconds)
         session.note(status.receipt, node)
         return status
 

@@ -6,7 +6,7 @@ Each takes the node and a timeout in seconds, so it can be passed to `Session.re
 from typing import Final
 
 from twinledger.client import wire
-from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.records.chain import Block, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
@@ -18,19 +18,19 @@ PROPOSALS_MAX: Final = 1_000
 
 
 async def ask_consortium(
-    node: Node, seconds: float
+    node: RemoteNode, seconds: float
 ) -> consortium_service_pb2.GetConsortiumResponse:
     """Returns a node's raw answer about the consortium, which also names the chain and its time."""
     request = consortium_service_pb2.GetConsortiumRequest()
     return await node.consortium.GetConsortium(request, timeout=seconds)
 
 
-async def read_consortium(node: Node, seconds: float) -> ConsortiumState:
+async def read_consortium(node: RemoteNode, seconds: float) -> ConsortiumState:
     """Returns the consortium as one node reports it."""
     return ConsortiumState.from_message(await ask_consortium(node, seconds), node.endpoint.name)
 
 
-async def read_proposals(node: Node, seconds: float) -> tuple[int, list[Proposal]]:
+async def read_proposals(node: RemoteNode, seconds: float) -> tuple[int, list[Proposal]]:
     """Returns a node's height and the newest proposals, at most a thousand, newest first."""
     request = wire.request(consortium_service_pb2.ListProposalsRequest, page_size=PROPOSALS_MAX)
     response = await node.consortium.ListProposals(request, timeout=seconds)
@@ -41,13 +41,13 @@ async def read_proposals(node: Node, seconds: float) -> tuple[int, list[Proposal
     return response.height, proposals
 
 
-async def read_block(node: Node, seconds: float, height: int) -> Block:
+async def read_block(node: RemoteNode, seconds: float, height: int) -> Block:
     """Returns a block as one node reports it."""
     request = wire.request(ledger_service_pb2.GetBlockRequest, height=height)
     return Block.from_message((await node.ledger.GetBlock(request, timeout=seconds)).block)
 
 
-async def read_evidence(node: Node, seconds: float, chain_id: bytes) -> list[ListedEvidence]:
+async def read_evidence(node: RemoteNode, seconds: float, chain_id: bytes) -> list[ListedEvidence]:
     """Returns all evidence that a node has, after checking it.
 
     Raises:
@@ -58,7 +58,7 @@ async def read_evidence(node: Node, seconds: float, chain_id: bytes) -> list[Lis
     return [ListedEvidence.from_message(each, chain_id) for each in response.evidence]
 
 
-async def read_status(node: Node, seconds: float) -> NodeStatus:
+async def read_status(node: RemoteNode, seconds: float) -> NodeStatus:
     """Returns a node's own status."""
     request = operator_service_pb2.GetStatusRequest()
     return NodeStatus.from_message(await node.operator.GetStatus(request, timeout=seconds))

@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 from twinledger.client import wire
 from twinledger.client.connection.attempts import Deadline, Pauses, Refusals
 from twinledger.client.connection.failures import end_if_cancelled, from_answer
-from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, updates_of_block
@@ -47,12 +47,12 @@ async def unchecked(response: twin_service_pb2.WatchResponse, after: Cursor) -> 
 
 
 async def watch(
-    session: Session, twin_ids: Sequence[str], prefix: str, after: Cursor, check: Check = unchecked
+    session: Session, twin_ids: Sequence[str], prefix: str, after: Cursor, check: Check
 ) -> AsyncGenerator[TwinUpdate, None]:
     """Every update from a cursor on, in chain order, without gaps, without end."""
     cursor = after
 
-    def open_stream(node: Node) -> AsyncIterator[twin_service_pb2.WatchResponse]:
+    def open_stream(node: RemoteNode) -> AsyncIterator[twin_service_pb2.WatchResponse]:
         request = wire.request(
             twin_service_pb2.WatchRequest,
             twin_ids=twin_ids,
@@ -80,7 +80,7 @@ async def blocks(
     if to_height is not None and height > to_height:
         return
 
-    def open_stream(node: Node) -> BlockStream:
+    def open_stream(node: RemoteNode) -> BlockStream:
         return stream_blocks(node, height, to_height)
 
     async def checked(response: ledger_service_pb2.StreamBlocksResponse) -> block_pb2.Block:
@@ -95,7 +95,7 @@ async def blocks(
             return
 
 
-def stream_blocks(node: Node, from_height: int, to_height: int | None) -> BlockStream:
+def stream_blocks(node: RemoteNode, from_height: int, to_height: int | None) -> BlockStream:
     """Asks one node for blocks."""
     request = wire.request(
         ledger_service_pb2.StreamBlocksRequest, from_height=from_height, to_height=to_height
@@ -113,7 +113,7 @@ def require_height(block: block_pb2.Block, height: int) -> None:
 async def newest(session: Session) -> Cursor:
     """The cursor behind the newest block."""
 
-    async def attempt(node: Node, seconds: float) -> Cursor:
+    async def attempt(node: RemoteNode, seconds: float) -> Cursor:
         request = ledger_service_pb2.GetHeadRequest()
         return behind_block((await node.ledger.GetHead(request, timeout=seconds)).height)
 
@@ -127,7 +127,7 @@ def behind_block(height: int) -> Cursor:
 
 async def resuming(
     session: Session,
-    open_stream: Callable[[Node], AsyncIterator[Message]],
+    open_stream: Callable[[RemoteNode], AsyncIterator[Message]],
     check: Callable[[Message], Awaitable[Checked]],
 ) -> AsyncIterator[Checked]:
     """Checked messages of a stream that is opened again, at the next node, whenever one fails.

@@ -15,7 +15,7 @@ import grpc.aio
 
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import end_if_cancelled, from_rpc
-from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.proofs import head as head_question
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of, head_of
@@ -23,14 +23,14 @@ from twinledger.proofs import light_client
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1 import ledger_service_pb2 as pb
 
-_OTHER_WAY: Final = frozenset({Code.HEAD_CONFLICT, Code.PROOF_NOT_ANCHORED})
+_OTHER_BRANCH: Final = frozenset({Code.HEAD_CONFLICT, Code.PROOF_NOT_ANCHORED})
 """What it looks like where the new epoch is as long as the head; while it is shorter, the node
 says HEIGHT_NOT_REACHED like any that is behind."""
 
 
 @asynccontextmanager
-async def naming_truncation(
-    node: Node, seconds: float, known: TrustState | None
+async def detecting_truncation(
+    node: RemoteNode, seconds: float, known: TrustState | None
 ) -> AsyncIterator[None]:
     """Around what a node is asked, and verified, from a head.
 
@@ -56,13 +56,13 @@ async def naming_truncation(
 
 
 async def _truncation(
-    node: Node, deadline: Deadline, known: TrustState, code: Code
+    node: RemoteNode, deadline: Deadline, known: TrustState, code: Code
 ) -> LedgerError | None:
     try:
         if code is Code.HEIGHT_NOT_REACHED:
             if not await _is_of_later_epoch(node, deadline, known):
                 return None
-        elif code not in _OTHER_WAY:
+        elif code not in _OTHER_BRANCH:
             return None
         message = head_question().to_message(0)
         raw = (await node.ledger.Prove(message, timeout=deadline.remaining)).bundle
@@ -74,7 +74,7 @@ async def _truncation(
         return None  # it proves nothing: what the client met first stands
 
 
-async def _is_of_later_epoch(node: Node, deadline: Deadline, known: TrustState) -> bool:
+async def _is_of_later_epoch(node: RemoteNode, deadline: Deadline, known: TrustState) -> bool:
     """Whether a node says so; it is not believed, but asked for more."""
     answer = await node.ledger.GetHead(pb.GetHeadRequest(), timeout=deadline.remaining)
     if not answer.certificate:
@@ -82,5 +82,5 @@ async def _is_of_later_epoch(node: Node, deadline: Deadline, known: TrustState) 
     return epoch_of(head_of(answer.certificate).origin) > known.consortium.epoch
 
 
-def _code(error: grpc.aio.AioRpcError | LedgerError, node: Node) -> Code:
+def _code(error: grpc.aio.AioRpcError | LedgerError, node: RemoteNode) -> Code:
     return error.code if isinstance(error, LedgerError) else from_rpc(error, node.address).code

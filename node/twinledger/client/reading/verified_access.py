@@ -4,9 +4,8 @@ A proof shows a whole policy. To who may not see every rule of it a node proves 
 to an identity that is proven not to read everything, the node's own answer is what there is.
 """
 
-from typing import TYPE_CHECKING
-
 from twinledger.client.connection.session import Session
+from twinledger.client.reading.light_client import LightClient
 from twinledger.client.records.access import AccessDecision, Explanation, TwinPolicy
 from twinledger.consortium import identities, members
 from twinledger.ledger import names
@@ -17,19 +16,16 @@ from twinledger.twins.policy import NO_POLICY, Policy, policy_key
 from twinledger.twins.records import Twin
 from twinledger.twins.state_keys import twin_key
 
-if TYPE_CHECKING:
-    from twinledger.client.reading.verified_reads import VerifiedReads
-
 
 async def policy(
-    session: Session, reads: "VerifiedReads", twin_id: str, timeout_seconds: float | None
+    light: LightClient, twin_id: str, timeout_seconds: float | None
 ) -> TwinPolicy | None:
     """A twin's policy, whole; None when this identity may not see all of it.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND.
     """
-    found = await _access(session, reads, twin_id, timeout_seconds)
+    found = await _access(light, twin_id, timeout_seconds)
     if found is None:
         return None
     access, height, _ = found
@@ -37,8 +33,7 @@ async def policy(
 
 
 async def explanation(
-    session: Session,
-    reads: "VerifiedReads",
+    light: LightClient,
     twin_id: str,
     path: str,
     identity: str,
@@ -49,14 +44,14 @@ async def explanation(
     Raises:
         LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND.
     """
-    asked = names.identity(identity or _caller(session))
-    found = await _access(session, reads, twin_id, timeout_seconds)
+    asked = names.identity(identity or _caller(light.session))
+    found = await _access(light, twin_id, timeout_seconds)
     if found is None:
         return None
     access, height, consortium = found
     path = read_path(path, consortium.limits.max_path_depth)
     key = identities.identity_key(asked)
-    values, _ = await reads.state([key], timeout_seconds, min_height=height)
+    values, _ = await light.state([key], timeout_seconds, min_height=height)
     raw = values[key]
     if raw is None:
         raise LedgerError(Code.IDENTITY_NOT_FOUND, asked)
@@ -69,33 +64,54 @@ def _caller(session: Session) -> str:
 
 
 async def _access(
-    session: Session, reads: "VerifiedReads", twin_id: str, timeout_seconds: float | None
+    light: LightClient, twin_id: str, timeout_seconds: float | None
 ) -> tuple[Access, int, members.Consortium] | None:
     checked = names.twin_id(twin_id)
     keys = [twin_key(checked), policy_key(checked), members.CONSORTIUM_KEY]
     try:
-        found, height = await reads.state(keys, timeout_seconds)
+        found, height = await light.state(keys, timeout_seconds)
     except LedgerError as error:
         if error.code is not Code.ACCESS_DENIED:
             raise
-        await require_hidden(session, reads, timeout_seconds)
+        await _require_hidden(light, timeout_seconds)
         return None
     raw_twin, raw_policy, consortium = (found[key] for key in keys)
     if raw_twin is None:
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
     rules = NO_POLICY if raw_policy is None else Policy.decode(raw_policy)
     owner = Twin.decode(checked, raw_twin).owner
-    access = Access(owner, rules, session.time.now_us)
+    access = Access(owner, rules, light.session.time.now_us)
     return access, height, members.Consortium.decode(consortium or b"")
 
 
-async def require_hidden(
-    session: Session, reads: "VerifiedReads", timeout_seconds: float | None
-) -> None:
+async def twin_version(
+    light: LightClient, twin_id: str, timeout_seconds: float | None = None
+) -> tuple[int, int]:
+    """The version of a twin, and the height it was proven at.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, proven to whoever may read everything.
+    """
+    checked = names.twin_id(twin_id)
+    key = twin_key(checked)
+    try:
+        values, height = await light.state([key], timeout_seconds)
+    except LedgerError as error:
+        if error.code is not Code.ACCESS_DENIED:
+            raise
+        await _require_hidden(light, timeout_seconds)
+        raise LedgerError(Code.TWIN_NOT_FOUND, twin_id) from None
+    raw = values[key]
+    if raw is None:
+        raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
+    return Twin.decode(checked, raw).version, height
+
+
+async def _require_hidden(light: LightClient, timeout_seconds: float | None) -> None:
     """A node that denies everything to one from whom nothing is hidden has something to hide."""
-    name = names.identity(_caller(session))
+    name = names.identity(_caller(light.session))
     key = identities.identity_key(name)
-    raw = (await reads.state([key], timeout_seconds))[0][key]
+    raw = (await light.state([key], timeout_seconds))[0][key]
     if raw is not None and identities.IdentityRecord.decode(name, raw).role in READ_ALL:
         raise LedgerError(Code.ANSWER_UNPROVEN, f"{name} may read everything, and is shown nothing")
 

@@ -11,17 +11,16 @@ what both have is returned.
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import pairwise
-from typing import TypeVar
+from typing import TypeAlias, TypeVar
 
 from twinledger.client import proofs
-from twinledger.client.connection.all_members import Agreed
+from twinledger.client.connection.all_members import ReportedAnswer
 from twinledger.client.connection.failures import RETRYABLE
-from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.proofs import Question
 from twinledger.client.reading import proven_trace, verified_access, verified_streams
 from twinledger.client.reading.agreement import agreed
-from twinledger.client.reading.light_client import Answered, Light
+from twinledger.client.reading.light_client import KEYS_PER_QUESTION, LightClient
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
 from twinledger.client.reading.proven_records import block_of, check_receipt, twin_of, twins_of
 from twinledger.client.reading.single_node import (
@@ -44,18 +43,13 @@ from twinledger.consortium.governance.proposals import (
 )
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY, Protocol
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
-from twinledger.twins import records
-from twinledger.twins.state_keys import twin_key
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
 Found = TypeVar("Found")
 
-_AT_ONCE = 500
-"""Keys asked for in one question; a node takes twice as many."""
 _FIRST_SECONDS = 4.0
 """How long members wait for the first certified head of all; connecting has waited as long."""
 _WAITS = "cannot be proven while certification waits; commands show it with --unverified"
@@ -64,7 +58,7 @@ _WAITS = "cannot be proven while certification waits; commands show it with --un
 class VerifiedReads:
     """What nodes prove."""
 
-    def __init__(self, session: Session, light: Light) -> None:
+    def __init__(self, session: Session, light: LightClient) -> None:
         self._session = session
         self._light = light
         self._plain = PlainReads(session)
@@ -74,22 +68,6 @@ class VerifiedReads:
         """See `Ledger.uncertified_height`."""
         return self._light.uncertified_height
 
-    async def ask(
-        self,
-        question: Question,
-        timeout_seconds: float | None = None,
-        *,
-        min_height: int = 0,
-        now: bool = True,
-    ) -> Answered:
-        """See `Light.ask`."""
-        return await self._light.ask(question, timeout_seconds, min_height=min_height, now=now)
-
-    @property
-    def certified_height(self) -> int:
-        """The height of the newest certified head that was seen; -1 before the first."""
-        return self._light.standing.size - 1 if self._light.standing else -1
-
     async def twin(self, twin_id: str, timeout_seconds: float | None) -> Twin:
         """A twin, or what this identity may read of it.
 
@@ -98,39 +76,19 @@ class VerifiedReads:
         """
         for _ in range(2):
             try:
-                found = await self.ask(proofs.readable_twin(twin_id), timeout_seconds)
+                found = await self._light.ask(proofs.readable_twin(twin_id), timeout_seconds)
                 return twin_of(found.claim, found.height)
             except LedgerError as error:
                 if error.code is not Code.TWIN_NOT_FOUND:
                     raise
             # This raises the same, with a proof. Otherwise the twin may have been created just now.
-            await self.version(twin_id, timeout_seconds)
+            await verified_access.twin_version(self._light, twin_id, timeout_seconds)
         raise LedgerError(Code.ANSWER_UNPROVEN, f"{twin_id} exists, and its content is refused")
-
-    async def version(self, twin_id: str, timeout_seconds: float | None = None) -> tuple[int, int]:
-        """The version of a twin, and the height it was proven at.
-
-        Raises:
-            LedgerError: TWIN_NOT_FOUND, proven to whoever may read everything.
-        """
-        checked = names.twin_id(twin_id)
-        key = twin_key(checked)
-        try:
-            values, height = await self.state([key], timeout_seconds)
-        except LedgerError as error:
-            if error.code is not Code.ACCESS_DENIED:
-                raise
-            await verified_access.require_hidden(self._session, self, timeout_seconds)
-            raise LedgerError(Code.TWIN_NOT_FOUND, twin_id) from None
-        raw = values[key]
-        if raw is None:
-            raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
-        return records.Twin.decode(checked, raw).version, height
 
     async def twins(self, request: twin_service_pb2.ListTwinsRequest) -> AsyncGenerator[Twin, None]:
         """Twins without properties and relationships; each is proven, that they are all is not."""
 
-        async def attempt(node: Node, seconds: float) -> tuple[Iterable[Twin], str]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[Twin], str]:
             page = await node.twins.ListTwins(request, timeout=seconds)
             ids, following = [each.twin_id for each in page.twins], page.next_after_id
             _check_ascending(request.after_id, ids, following)
@@ -159,14 +117,14 @@ class VerifiedReads:
         self, request: twin_service_pb2.GetHistoryRequest
     ) -> AsyncGenerator[TwinUpdate, None]:
         """A twin's updates, up to the version that is proven when it is asked."""
-        return verified_streams.history(self._session, self, request)
+        return verified_streams.history(self._light, request)
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None
     ) -> Trace:
         """What lies up or down the relationships; each is proven, that they are all is not."""
 
-        async def attempt(node: Node, seconds: float) -> Trace:
+        async def attempt(node: RemoteNode, seconds: float) -> Trace:
             hint = Trace.from_message(await node.twins.Trace(request, timeout=seconds))
             return await self._proven_trace(request, hint, seconds)
 
@@ -178,9 +136,9 @@ class VerifiedReads:
         twins: dict[str, Twin] = {}
         keys = [(twin_id, key) for twin_id, key in proven_trace.keys_of(hint)]
         height = 0
-        for start in range(0, len(keys), _AT_ONCE):
+        for start in range(0, len(keys), KEYS_PER_QUESTION):
             wanted: dict[str, list[str]] = {}
-            for twin_id, key in keys[start : start + _AT_ONCE]:
+            for twin_id, key in keys[start : start + KEYS_PER_QUESTION]:
                 wanted.setdefault(twin_id, []).extend([key] if key else [])
             found = await self._light.ask(
                 proofs.parts(wanted), seconds, min_height=height, hint_height=hint.height
@@ -189,7 +147,7 @@ class VerifiedReads:
             proven_trace.merge(twins, found.claim, height)
         if request.twin_id not in twins:
             if height < hint.height:  # it may not be certified yet
-                await self.version(request.twin_id, seconds)
+                await verified_access.twin_version(self._light, request.twin_id, seconds)
             raise LedgerError(Code.ANSWER_UNPROVEN, f"no trace of {request.twin_id}")
         return proven_trace.walked(request, twins, hint, height)
 
@@ -197,15 +155,17 @@ class VerifiedReads:
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Updates as they are certified; each is proven, that they are all is not."""
-        return verified_streams.watch(self._session, self, twin_ids, prefix, after)
+        return verified_streams.watch(self._light, twin_ids, prefix, after)
 
     async def transaction(
         self, transaction_id: bytes, timeout_seconds: float | None
     ) -> TransactionStatus:
         """What is known of a transaction; a receipt is proven, that there is none is not."""
-        return await get_transaction(self._session, transaction_id, timeout_seconds, self.settled)
+        return await get_transaction(
+            self._session, transaction_id, timeout_seconds, self.prove_receipt
+        )
 
-    async def settled(
+    async def prove_receipt(
         self, status: TransactionStatus, timeout_seconds: float | None
     ) -> TransactionStatus:
         """What a node has told of a transaction, with its receipt proven once it is certified.
@@ -217,21 +177,25 @@ class VerifiedReads:
         if told is None:
             return status
         question = proofs.transaction(status.transaction_id)
-        found = await self.ask(question, timeout_seconds, min_height=told.height, now=False)
+        found = await self._light.ask(question, timeout_seconds, min_height=told.height, now=False)
         check_receipt(found.claim, told)
         stage = Stage.CERTIFIED if told.committed else Stage.REJECTED
         return TransactionStatus(status.transaction_id, stage, told)
 
     async def block(self, height: int, timeout_seconds: float | None) -> Block:
         """A block, whole."""
-        if height > self.certified_height and height > (newest := await self.height()):
+        if height > self._light.certified_height and height > (
+            newest := await self._light.height()
+        ):
             detail = f"the newest certified height is {newest}"
             raise LedgerError(Code.BLOCK_NOT_FOUND, detail)
-        found = block_of((await self.ask(proofs.block(height), timeout_seconds, now=False)).claim)
+        found = block_of(
+            (await self._light.ask(proofs.block(height), timeout_seconds, now=False)).claim
+        )
         if all(receipt.committed for receipt in found.receipts):
             return found
 
-        async def attempt(node: Node, seconds: float) -> Block:
+        async def attempt(node: RemoteNode, seconds: float) -> Block:
             # Why the others had no effect is the node's word: no hash covers it.
             answered = await read_block(node, seconds, height)
             if answered.receipts != found.receipts:
@@ -242,43 +206,17 @@ class VerifiedReads:
 
     def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block, None]:
         """Blocks in order, each once it is certified."""
-        return verified_streams.blocks(self._session, self, from_height, to_height)
-
-    async def height(self, min_height: int = 0) -> int:
-        """The height of the newest certified head."""
-        standing = await self._light.fresh(min_height)
-        return standing.size - 1
+        return verified_streams.blocks(self._light, from_height, to_height)
 
     async def head(self, timeout_seconds: float | None) -> Head:
         """The newest certified block."""
-        found = await self.ask(proofs.head(), timeout_seconds)
+        found = await self._light.ask(proofs.head(), timeout_seconds)
         raw, chain_id = found.claim.block.header, self._session.chain_id
         return Head(chain_id, found.header, header_hash(raw), found.certificate, found.height)
 
-    async def state(
-        self,
-        keys: Iterable[bytes],
-        timeout_seconds: float | None,
-        *,
-        min_height: int = 0,
-        hint_height: int = 0,
-    ) -> tuple[dict[bytes, bytes | None], int]:
-        """What keys of the state have, None for nothing, and the height they were proven at."""
-        asked = sorted(set(keys))
-        values: dict[bytes, bytes | None] = {}
-        height = min_height
-        for start in range(0, len(asked), _AT_ONCE):
-            question = proofs.state(asked[start : start + _AT_ONCE])
-            found = await self._light.ask(
-                question, timeout_seconds, min_height=height, hint_height=hint_height
-            )
-            values |= {each.key: each.value for each in found.claim.values}
-            height = found.height
-        return values, height
-
     async def policy(self, twin_id: str, timeout_seconds: float | None) -> TwinPolicy:
         """A twin's policy; the node's word where this identity may not see all of it."""
-        found = await verified_access.policy(self._session, self, twin_id, timeout_seconds)
+        found = await verified_access.policy(self._light, twin_id, timeout_seconds)
         return found or await self._plain.policy(twin_id, timeout_seconds)
 
     async def explanation(
@@ -286,15 +224,15 @@ class VerifiedReads:
     ) -> Explanation:
         """Which rule decides; the node's word where this identity may not see all rules."""
         found = await verified_access.explanation(
-            self._session, self, twin_id, path, identity, timeout_seconds
+            self._light, twin_id, path, identity, timeout_seconds
         )
         return found or await self._plain.explanation(twin_id, path, identity, timeout_seconds)
 
     async def _uncertified(
         self,
-        read: Callable[[Node, float], Awaitable[tuple[int, Found]]],
+        read: Callable[[RemoteNode, float], Awaitable[tuple[int, Found]]],
         timeout_seconds: float | None,
-    ) -> Agreed[Found] | None:
+    ) -> ReportedAnswer[Found] | None:
         """What members' nodes agree on above the newest certified head, while certification waits.
 
         It is None when nothing lies there. Raises NOT_AGREED.
@@ -317,9 +255,9 @@ class VerifiedReads:
 
     async def _first(
         self,
-        read: Callable[[Node, float], Awaitable[tuple[int, Found]]],
+        read: Callable[[RemoteNode, float], Awaitable[tuple[int, Found]]],
         timeout_seconds: float | None,
-    ) -> Agreed[Found] | None:
+    ) -> ReportedAnswer[Found] | None:
         """The same where nothing was ever certified: some founders' nodes are not up yet.
 
         It is None when a node proves a head, or may only be slow to. Raises NOT_AGREED.
@@ -345,14 +283,14 @@ class VerifiedReads:
     ) -> ConsortiumState:
         """Returns the certified consortium or, if allowed, a newer one that nodes agree on."""
 
-        async def read(node: Node, seconds: float) -> tuple[int, ConsortiumState]:
+        async def read(node: RemoteNode, seconds: float) -> tuple[int, ConsortiumState]:
             found = await read_consortium(node, seconds)
             return found.height, found
 
         if allow_uncertified and (as_said := await self._uncertified(read, timeout_seconds)):
             return replace(as_said.answer, height=as_said.height, reported_by=as_said.nodes)
         keys = [members.CONSORTIUM_KEY, PROTOCOL_KEY]
-        found, height = await self.state(keys, timeout_seconds)
+        found, height = await self._light.state(keys, timeout_seconds)
         raw = found[PROTOCOL_KEY]
         protocol = GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
         record = members.Consortium.decode(found[members.CONSORTIUM_KEY] or b"")
@@ -362,12 +300,12 @@ class VerifiedReads:
         """The newest proposals, each and that there are no newer ones; else as nodes agree."""
         if as_said := await self._uncertified(read_proposals, timeout_seconds):
             return as_said.answer
-        found, height = await self.state([COUNT_KEY], timeout_seconds)
+        found, height = await self._light.state([COUNT_KEY], timeout_seconds)
         raw = found[COUNT_KEY]
         newest = proposal_count(raw)
         numbers = range(newest, max(0, newest - PROPOSALS_MAX), -1)
         keys = {number: proposal_key(number) for number in numbers}
-        records, _ = await self.state(keys.values(), timeout_seconds, min_height=height)
+        records, _ = await self._light.state(keys.values(), timeout_seconds, min_height=height)
         return [Proposal.decode(number, records[key] or b"") for number, key in keys.items()]
 
     async def identities(
@@ -375,7 +313,7 @@ class VerifiedReads:
     ) -> AsyncGenerator[IdentityRecord, None]:
         """Identities; each is proven, that they are all is not."""
 
-        async def attempt(node: Node, seconds: float) -> tuple[Iterable[IdentityRecord], str]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[IdentityRecord], str]:
             page = await node.consortium.ListIdentities(request, timeout=seconds)
             names, following = [each.identity for each in page.identities], page.next_after_identity
             _check_ascending(request.after_identity, names, following)
@@ -401,7 +339,7 @@ class VerifiedReads:
         keys = {name: identities.identity_key(IdentityName(name)) for name in names}
         wanted = [members.CONSORTIUM_KEY, *keys.values()]
         try:
-            values, certified = await self.state(wanted, seconds, hint_height=height)
+            values, certified = await self._light.state(wanted, seconds, hint_height=height)
         except LedgerError as error:
             # That a name is not there yet is proven only to those who may read everything.
             if error.code is Code.ACCESS_DENIED and self.uncertified_height:
@@ -418,6 +356,10 @@ class VerifiedReads:
             record = IdentityRecord.decode(IdentityName(name), raw)
             found.append(record.within(consortium))
         return found
+
+
+Reads: TypeAlias = VerifiedReads | PlainReads
+"""The two kinds of reads, which have the same methods."""
 
 
 def _matches(twin: Twin, request: twin_service_pb2.ListTwinsRequest) -> bool:

@@ -5,17 +5,18 @@ transactions that made them and their receipts, a page or a block at a time.
 """
 
 from collections.abc import AsyncGenerator, Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from twinledger.client import proofs
-from twinledger.client.connection.nodes import Node
-from twinledger.client.connection.session import Session
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.reading import streams
+from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.proven_records import (
     ProvenTransaction,
     proven_update,
     transactions_of,
 )
+from twinledger.client.reading.verified_access import twin_version
 from twinledger.client.records.chain import Block
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
@@ -25,9 +26,6 @@ from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.v1 import block_pb2, twin_service_pb2
 from twinledger.v1 import ledger_service_pb2 as pb
 
-if TYPE_CHECKING:
-    from twinledger.client.reading.verified_reads import VerifiedReads
-
 _RUN_BLOCKS: Final = 64
 _RUN_BYTES: Final = 8 << 20
 """Blocks that wait for one proof together, at most."""
@@ -36,13 +34,13 @@ Updates = Sequence[twin_service_pb2.TwinUpdate]
 
 
 async def blocks(
-    session: Session, reads: "VerifiedReads", from_height: int, to_height: int | None
+    light: LightClient, from_height: int, to_height: int | None
 ) -> AsyncGenerator[Block, None]:
     """Blocks in order, each proven under a later head."""
     due, parent, size, certified = from_height, b"", 0, -1
     run: list[block_pb2.Block] = []
 
-    def open_stream(node: Node) -> streams.BlockStream:
+    def open_stream(node: RemoteNode) -> streams.BlockStream:
         # What the node before has not proven is asked again.
         run.clear()
         return streams.stream_blocks(node, due, to_height)
@@ -55,17 +53,17 @@ async def blocks(
         run.append(message)
         size = message.ByteSize() + (size if len(run) > 1 else 0)
         if height > certified:
-            certified = await reads.height(height)
+            certified = await light.height(height)
         if height not in (certified, to_height) and len(run) < _RUN_BLOCKS and size <= _RUN_BYTES:
             return ()
-        await _prove_last(reads, height, message.header)
+        await _prove_last(light, height, message.header)
         due, parent, proven = height + 1, header_hash(message.header), run.copy()
         run.clear()
         return proven
 
     if to_height is not None and from_height > to_height:
         return
-    async for proven in streams.resuming(session, open_stream, checked):
+    async for proven in streams.resuming(light.session, open_stream, checked):
         for each in proven:
             yield Block.from_message(each, proven=True)
         if to_height is not None and due > to_height:
@@ -83,22 +81,22 @@ def _require_linked(message: block_pb2.Block, parent: bytes) -> None:
         raise _unproven(f"block {header.height} has other receipts")
 
 
-async def _prove_last(reads: "VerifiedReads", height: int, header: bytes) -> None:
+async def _prove_last(light: LightClient, height: int, header: bytes) -> None:
     question = proofs.block_transactions(height)
-    found = await reads.ask(question, min_height=height, now=False)
+    found = await light.ask(question, min_height=height, now=False)
     if found.claim.blocks[0].block.header != header:
         raise _unproven(f"the certified block of height {height} is another one")
 
 
 async def history(
-    session: Session, reads: "VerifiedReads", request: twin_service_pb2.GetHistoryRequest
+    light: LightClient, request: twin_service_pb2.GetHistoryRequest
 ) -> AsyncGenerator[TwinUpdate, None]:
     """A twin's updates, versions ascending without a gap, up to the proven version."""
-    version, height = await reads.version(request.twin_id)
+    version, height = await twin_version(light, request.twin_id)
     # Whichever node tells the pages, it must have come so far.
-    session.seen.prove(height)
+    light.session.seen.prove(height)
 
-    async def attempt(node: Node, seconds: float) -> list[twin_service_pb2.TwinUpdate]:
+    async def attempt(node: RemoteNode, seconds: float) -> list[twin_service_pb2.TwinUpdate]:
         page = (await node.twins.GetHistory(request, timeout=seconds)).updates
         told = [each for each in page if each.version <= version]
         question = proofs.updates(
@@ -106,7 +104,7 @@ async def history(
             after_version=request.after_version,
             page_size=max(1, len(told)),
         )
-        proven = transactions_of((await reads.ask(question, seconds, now=False)).claim)
+        proven = transactions_of((await light.ask(question, seconds, now=False)).claim)
         shown = _contiguous(request, told, proven)
         if not shown:
             said = f"{request.twin_id} has version {version}, and no update above"
@@ -114,7 +112,7 @@ async def history(
         return shown
 
     while request.after_version < version:
-        for each in await session.read(attempt):
+        for each in await light.session.read(attempt):
             yield TwinUpdate.from_message(each)
             request.after_version = each.version
 
@@ -137,8 +135,7 @@ def _contiguous(
 
 
 async def watch(
-    session: Session,
-    reads: "VerifiedReads",
+    light: LightClient,
     twin_ids: Sequence[str],
     prefix: str,
     after: Cursor | None,
@@ -151,7 +148,7 @@ async def watch(
         updates, cursor = await streams.unchecked(response, previous)
         if not updates:
             # With a cursor far ahead a node could make the stream of every other one silent.
-            certified = streams.behind_block(reads.certified_height)
+            certified = streams.behind_block(light.certified_height)
             return (), max(previous, min(cursor, certified))
         height = _height_of(updates, previous)
         for each in updates:
@@ -160,12 +157,12 @@ async def watch(
                 raise _unproven(f"it was not asked for {each.twin_id}")
         indexes = {each.origin.cursor.index for each in updates}
         question = proofs.block_transactions(height, indexes)
-        found = await reads.ask(question, min_height=height, now=False)
+        found = await light.ask(question, min_height=height, now=False)
         proven = transactions_of(found.claim)
         return [proven_update(each, proven) for each in updates], streams.behind_block(height)
 
-    begin = after or streams.behind_block(await reads.height())
-    async for update in streams.watch(session, twin_ids, prefix, begin, checked):
+    begin = after or streams.behind_block(await light.height())
+    async for update in streams.watch(light.session, twin_ids, prefix, begin, checked):
         yield update
 
 

@@ -1,5 +1,6 @@
 """What became of a transaction: its receipt, its stage, and its place in the chain."""
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -161,3 +162,7 @@ class TransactionStatus:
         )
         stage = _STAGES.get(message.stage, Stage.UNKNOWN)
         return cls(message.transaction_id, stage, receipt)
+
+
+ProveReceipt = Callable[[TransactionStatus, float], Awaitable[TransactionStatus]]
+"""Has a node prove a receipt, within so many seconds, as far as this client wants proofs."""

@@ -6,8 +6,8 @@ Each transaction keeps tries and an answer of its own, as if it were sent by its
 import asyncio
 from collections.abc import Callable, Coroutine
 
-from twinledger.client.connection.failures import Ending, from_answer, from_message, is_unread
-from twinledger.client.connection.nodes import Node
+from twinledger.client.connection.failures import FinalStatus, from_answer, from_message, is_unread
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.records.receipts import Wait
 from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, SignedTransaction
 from twinledger.client.sending.window import MESSAGE_TRANSACTIONS_MAX
@@ -20,7 +20,7 @@ _Answer = asyncio.Future[ledger_service_pb2.SubmitResult]
 class _Batch:
     """What one call carries. More may be added until it is sent."""
 
-    def __init__(self, node: Node, wait: Wait) -> None:
+    def __init__(self, node: RemoteNode, wait: Wait) -> None:
         self._node = node
         self._wait = wait
         self._raws: list[bytes] = []
@@ -52,7 +52,7 @@ class _Batch:
             transactions=self._raws, wait_for=self._wait.to_message()
         )
         failure = LedgerError(Code.CONNECTION_LOST, f"{self._node.address} hung up")
-        ending = Ending()
+        ending = FinalStatus()
         try:
             call = ending.of(self._node.ledger.SubmitStream(iter([request]), timeout=self._seconds))
             async for response in call:
@@ -78,10 +78,10 @@ class Batches:
         """`wait` holds for all transactions; `begin` runs a call until the pipeline ends."""
         self._wait = wait
         self._begin = begin
-        self._newest: dict[Node, _Batch] = {}
+        self._newest: dict[RemoteNode, _Batch] = {}
 
     async def submit(
-        self, node: Node, transaction: SignedTransaction, seconds: float
+        self, node: RemoteNode, transaction: SignedTransaction, seconds: float
     ) -> ledger_service_pb2.TransactionStatus:
         """Returns where a transaction stands at `node`.
 

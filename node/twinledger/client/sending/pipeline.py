@@ -8,24 +8,26 @@ written; their size is never set by a timer.
 
 import asyncio
 import time
-from collections.abc import Coroutine, Sequence
-from typing import TYPE_CHECKING, Final, Self
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Sequence
+from typing import TYPE_CHECKING, Final, Self, TypeAlias
 
 import grpc.aio
 
 from twinledger.client.connection.attempts import LATE_SECONDS, Pauses, Refusals
 from twinledger.client.connection.failures import (
     RETRYABLE,
-    Ending,
+    FinalStatus,
     Rejected,
     from_answer,
     from_message,
     is_unread,
 )
-from twinledger.client.connection.nodes import Node
-from twinledger.client.connection.session import Session, Settle, receipt_of, status_of
-from twinledger.client.records.receipts import Stage, TransactionStatus, Wait
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
 from twinledger.client.sending.batches import Batches
+from twinledger.client.sending.sender import Sender, receipt_of, status_of
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import Item, TransactionResult, Window
 from twinledger.ledger.errors import Code, LedgerError
@@ -50,6 +52,14 @@ _LEAVE: Final = frozenset({Code.STOPPING, Code.DRAINING, Code.DISK_LOW})
 _PROVEN_AT_ONCE: Final = 8
 """Transactions whose receipts are proven at the same time, each by a call of its own."""
 
+_SIGNED_AT_ONCE: Final = 32
+"""Transactions signed in one turn of the event loop, about two milliseconds."""
+
+TransactionInput: TypeAlias = Operation | Sequence[Operation] | SignedTransaction
+"""One transaction of many: its operations, or what `sign` returned."""
+
+Signing = Callable[[TransactionInput], SignedTransaction]
+
 
 class Pipeline:
     """One run of many transactions; used from one event loop, as an async context manager."""
@@ -57,19 +67,20 @@ class Pipeline:
     def __init__(
         self,
         session: Session,
-        settled: Settle,
+        prove_receipt: ProveReceipt,
         *,
         window: int,
         wait: Wait,
         timeout_seconds: float | None,
     ) -> None:
-        """`timeout_seconds` holds for each transaction; with CERTIFIED `settled` proves each."""
+        """The timeout applies to each transaction; `prove_receipt` is used only with CERTIFIED."""
         self._session = session
-        self._settled = settled if wait is Wait.CERTIFIED else None
+        self._sender = Sender(session)
+        self._prove_receipt = prove_receipt if wait is Wait.CERTIFIED else None
         self._refusals = Refusals(session.nodes)
         self._settling: set[asyncio.Task[None]] = set()
         self._window = Window(window)
-        self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._settled else window)
+        self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
         self._batches = Batches(wait, self._begin)
         self._wait = wait
         self._timeout_seconds = (
@@ -79,7 +90,7 @@ class Pipeline:
         self._broken: BaseException | None = None
         self._last_failure = LedgerError(Code.CONNECTION_LOST, "no node answered")
         self._doubting = False
-        self._node: Node | None = None
+        self._node: RemoteNode | None = None
         self._leave_node = asyncio.Event()
         self._to_send = asyncio.Event()
         self._changed = asyncio.Event()
@@ -182,7 +193,7 @@ class Pipeline:
         """
         sent_at = item.sent_at
         try:
-            await self._session.submit(item.transaction, self._wait, item.left(time.monotonic()))
+            await self._sender.submit(item.transaction, self._wait, item.left(time.monotonic()))
             await asyncio.sleep(_GRACE_SECONDS)
         except LedgerError as failure:
             if failure.code in RETRYABLE:
@@ -213,9 +224,9 @@ class Pipeline:
             self._session.nodes.leave(node)
             await asyncio.sleep(pauses.next(failure))
 
-    async def _one_stream(self, node: Node) -> LedgerError | None:
+    async def _one_stream(self, node: RemoteNode) -> LedgerError | None:
         """Works over one stream until it fails; None when everything has its outcome."""
-        ending = Ending()
+        ending = FinalStatus()
         # The stubs know only the style that hands over an iterator.
         call = ending.of(node.ledger.SubmitStream())  # type: ignore[call-arg]
         sent: dict[int, Item] = {}
@@ -266,7 +277,7 @@ class Pipeline:
             await call.write(request)
         await call.done_writing()
 
-    async def _read(self, call: "Call", sent: dict[int, Item], node: Node) -> None:
+    async def _read(self, call: "Call", sent: dict[int, Item], node: RemoteNode) -> None:
         async for response in call:
             self._refusals.overrule(node)
             for result in response.results:
@@ -275,7 +286,9 @@ class Pipeline:
                     self._take_result(item, result, node)
             self._note_settled()
 
-    def _take_result(self, item: Item, result: ledger_service_pb2.SubmitResult, node: Node) -> None:
+    def _take_result(
+        self, item: Item, result: ledger_service_pb2.SubmitResult, node: RemoteNode
+    ) -> None:
         try:
             if result.WhichOneof("result") == "error":
                 raise from_message(result.error)
@@ -287,12 +300,12 @@ class Pipeline:
             else:
                 self._begin(self._ask_others(item, node, failure, ends_delivery=True))
             return
-        if self._settled is not None:
-            self._begin(self._prove(item, node, status, self._settled))
+        if self._prove_receipt is not None:
+            self._begin(self._prove(item, node, status, self._prove_receipt))
         else:
             self._take_status(item, node, status)
 
-    def _take_status(self, item: Item, node: Node, status: TransactionStatus) -> None:
+    def _take_status(self, item: Item, node: RemoteNode, status: TransactionStatus) -> None:
         self._session.note(status.receipt, node)
         try:
             if status.receipt is not None:
@@ -307,19 +320,19 @@ class Pipeline:
         task.add_done_callback(self._settling.discard)
 
     async def _prove(
-        self, item: Item, node: Node, status: TransactionStatus, settled: Settle
+        self, item: Item, node: RemoteNode, status: TransactionStatus, prove_receipt: ProveReceipt
     ) -> None:
         """Settles what is certified by its proof, or by the others' answers when there is none."""
         try:
             async with self._at_once:
-                status = await settled(status, item.left(time.monotonic()))
+                status = await prove_receipt(status, item.left(time.monotonic()))
         except LedgerError as failure:
             await self._ask_others(item, node, failure)
             return
         self._take_status(item, node, status)
 
     async def _ask_others(
-        self, item: Item, node: Node, refusal: LedgerError, *, ends_delivery: bool = False
+        self, item: Item, node: RemoteNode, refusal: LedgerError, *, ends_delivery: bool = False
     ) -> None:
         """Settles what one node refused by the others' answers.
 
@@ -332,11 +345,11 @@ class Pipeline:
             async with self._at_once:
                 if ends_delivery:
                     item.transaction.deliveries.end(refusal)
-                status = await self._session.submit(
+                status = await self._sender.submit(
                     item.transaction,
                     self._wait,
                     item.left(time.monotonic()),
-                    settled=self._settled,
+                    prove_receipt=self._prove_receipt,
                     refused=(node, refusal),
                     send=self._batches.submit,
                 )
@@ -365,3 +378,44 @@ class Pipeline:
     def _queue_again(self, item: Item) -> None:
         self._window.queue_again(item)
         self._to_send.set()
+
+
+async def outcomes_of(
+    pipeline: Pipeline,
+    signed: Signing,
+    items: Iterable[TransactionInput] | AsyncIterable[TransactionInput],
+) -> AsyncGenerator[TransactionResult, None]:
+    """Each item's outcome when it is known, in any order.
+
+    Raises:
+        LedgerError: nothing can be sent at all.
+    """
+    async with pipeline:
+        feeding = asyncio.create_task(_feed(pipeline, signed, items))
+        feeding.add_done_callback(lambda _: pipeline.end())
+        try:
+            while outcomes := await pipeline.take():
+                for outcome in outcomes:
+                    yield outcome
+            await feeding
+        finally:
+            feeding.cancel()
+            # What broke it has been raised above, or the caller has gone away.
+            await asyncio.gather(feeding, return_exceptions=True)
+
+
+async def _feed(
+    pipeline: Pipeline,
+    signed: Signing,
+    items: Iterable[TransactionInput] | AsyncIterable[TransactionInput],
+) -> None:
+    if isinstance(items, AsyncIterable):
+        async for item in items:
+            await pipeline.wait_room()
+            pipeline.add([signed(item)])
+        return
+    for count, item in enumerate(items, 1):
+        await pipeline.wait_room()
+        pipeline.add([signed(item)])
+        if count % _SIGNED_AT_ONCE == 0:
+            await asyncio.sleep(0)

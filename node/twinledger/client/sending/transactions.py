@@ -6,13 +6,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.client.connection.failures import (
-    NoEffect,
-    NotTaken,
-    OutcomeUnknown,
-    Unconfirmed,
-    from_answer,
-)
+from twinledger.client.connection.failures import NoEffect, NotAccepted, Unconfirmed, from_answer
 from twinledger.client.operations import Operation
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
@@ -76,7 +70,7 @@ class Deliveries:
         """Notes what a node answered, or why it did not."""
         # An honest node may refuse the sender just because a liar has had the transaction ordered.
         own_effect = self.may_end_keys and failure.code in _KEY_ENDED
-        if isinstance(failure, NotTaken) and not own_effect:
+        if isinstance(failure, NotAccepted) and not own_effect:
             self.open -= 1
 
 
@@ -139,6 +133,21 @@ class SignedTransaction:
         if not self.deliveries.open or isinstance(failure, NoEffect | OutcomeUnknown):
             return failure
         return OutcomeUnknown(self, str(failure).removesuffix("."))
+
+
+class OutcomeUnknown(LedgerError):  # noqa: N818 - named as the design names it
+    """Some node may have the transaction, and none tells what became of it. Send the same again.
+
+    Attributes:
+        transaction: What was sent; `await ledger.send(error.transaction)` asks again.
+        transaction_id: Its id.
+    """
+
+    def __init__(self, transaction: SignedTransaction, detail: str = "") -> None:
+        known = f"transaction {transaction.id.hex()}"
+        super().__init__(Code.OUTCOME_UNKNOWN, f"{known}; {detail}" if detail else known)
+        self.transaction = transaction
+        self.transaction_id: bytes = transaction.id
 
 
 def sign_transaction(
