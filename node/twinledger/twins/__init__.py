@@ -1,10 +1,10 @@
-"""Twins: what they are in the agreed state, and what each operation does to them.
+"""Twins: their records in the agreed state, their access rules, and the operations on them.
 
-What it is for: reading twins from a state, and applying operations to a draft of one.
-What it never does: I/O, clocks, signatures, and deciding which operations belong together.
+It reads twins from a state and applies operations to a draft of one. It never does I/O, reads a
+clock, checks signatures, or decides which operations belong together.
 
-Read in this order: ``records`` (what is kept of a twin), ``tree`` (how it is hashed) and
-``tree_proof`` (how that is verified), ``reading`` (from state to records), ``access`` (who may),
-``change`` (what every update has in common), ``tallies`` (what is counted), ``properties`` and
-``operations`` (the rest).
+Read in this order: ``records`` and ``state_keys`` (a twin in the state), ``reading``, ``tree`` and
+``tree_proof`` (a twin's Merkle tree), ``state_kinds`` (the table of all kinds of state, the
+consortium's too), ``access_rules``, ``policy`` and ``access`` (access control), ``change`` and
+``history`` (the part that all updates share), ``tallies`` (derived counts) and ``operations/``.
 """

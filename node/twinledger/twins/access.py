@@ -1,17 +1,17 @@
-"""Who may do what to a twin. Default closed.
+"""Access decisions for twins. Everything is denied by default.
 
-``decide`` is the one place that says yes or no, for execution, for reads and for whoever asks why.
-Of all the rules that are in force, name the permission, mean the identity and hold at the path,
-those with the deepest path decide, and among these one that revokes beats those that grant. Where
-no rule does, the answer is no. Two things no rule takes away, or nobody could put right what a
-wrong rule did:
+``decide`` makes every decision: for execution, for reads, and for explanations. A rule applies if
+it is in force, names the permission, matches the identity and covers the path. Among the rules that
+apply, those with the deepest path decide, and among these a revocation beats a grant. If no rule
+applies, access is denied. No rule can remove two rights, because otherwise nobody could repair a
+wrong rule:
 
-* admins of the owner administer and read it;
-* admins and auditors of any member read it: their member's own node keeps every byte of it.
+* the owner's admins administer and read the twin;
+* the admins and auditors of every member read it, since their own node stores all of it.
 
-The default rules, which hold for the whole of every twin and give way to any deeper one, are for
-the owner's identities: admins everything, operators all but administer, devices read and write.
-A transaction with several authors may do what any one of them may.
+The default rules cover the whole of every twin and yield to any deeper rule. They are for the
+owner's identities: admins may do everything, operators everything but administer, and devices read
+and write. A transaction with several authors may do what any one of them may.
 """
 
 from __future__ import annotations
@@ -39,13 +39,13 @@ from twinledger.twins.access_rules import (
 from twinledger.twins.policy import NO_POLICY, Policy
 
 KEEPERS = frozenset({Role.ADMIN, Role.OPERATOR})
-"""May create their member's twins, and take over those that another member hands them."""
+"""The roles that may create their member's twins, and accept twins from another member."""
 READ_ALL = frozenset({Role.ADMIN, Role.AUDITOR})
-"""May read everything."""
+"""The roles that may read everything."""
 
 
 class Ground(Enum):
-    """What a decision rests on."""
+    """The reason for a decision."""
 
     OWNER_ADMIN = "the owner's admins always administer and read it"
     READS_ALL = "admins and auditors of every member read everything"
@@ -56,12 +56,12 @@ class Ground(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """Whether something may be done, and why.
+    """Whether an action is allowed, and why.
 
     Attributes:
         allowed: The answer.
-        ground: What it rests on.
-        rule: The rule that decided; None when no rule did.
+        ground: The reason.
+        rule: The rule that decided; None if no rule did.
     """
 
     allowed: bool
@@ -76,25 +76,29 @@ _READS_ALL = Decision(True, Ground.READS_ALL)
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """What holds for one twin at one time.
+    """The access rules of one twin at one time.
 
     Attributes:
-        owner: The member that owns it.
-        policy: Its policy.
-        time_us: The block time at which rules are in force or not.
+        owner: The member that owns the twin.
+        policy: The twin's policy.
+        time_us: The block time against which expiries are checked.
     """
 
     owner: MemberName
     policy: Policy
     time_us: int
 
-    def decide(self, who: IdentityRecord, permission: Permission, path: str) -> Decision:
-        """May an identity do one thing at a path? The path need not be one a rule could have."""
-        if permission in _OWNER_ADMIN_KEEPS and who.role is Role.ADMIN and who.member == self.owner:
+    def decide(self, caller: IdentityRecord, permission: Permission, path: str) -> Decision:
+        """Decides whether an identity has a permission at a path, which may be any text."""
+        if (
+            permission in _OWNER_ADMIN_KEEPS
+            and caller.role is Role.ADMIN
+            and caller.member == self.owner
+        ):
             return _OWNER_ADMIN
-        if permission is Permission.READ and who.role in READ_ALL:
+        if permission is Permission.READ and caller.role in READ_ALL:
             return _READS_ALL
-        subjects = subjects_of(who.identity, who.role)
+        subjects = subjects_of(caller.identity, caller.role)
         deciding = self.policy.deciding(subjects, permission, path, self.time_us)
         if deciding is not None:
             return Decision(deciding.effect is Effect.GRANT, Ground.RULE, deciding)
@@ -106,52 +110,52 @@ class Access:
     def require(
         self, authors: Sequence[IdentityRecord], permission: Permission, paths: Iterable[str]
     ) -> None:
-        """Lets an operation pass when, at each path, some author may, and enough have signed.
+        """Checks that at each path some author has the permission, and all sign-offs are met.
 
         Raises:
             LedgerError: ACCESS_DENIED or SIGN_OFF_MISSING.
         """
         # Without a policy all paths are decided alike, by the default rules: this is the hot path.
         for path in (WHOLE_TWIN,) if self.policy is NO_POLICY else paths:
-            if not any(self.decide(who, permission, path).allowed for who in authors):
+            if not any(self.decide(author, permission, path).allowed for author in authors):
                 raise LedgerError(Code.ACCESS_DENIED, _denied(permission, path))
         for sign_off in self.sign_offs(permission, *paths):
             require_signed(sign_off, authors)
 
     def sign_offs(self, permission: Permission, *paths: str) -> Iterator[SignOff]:
-        """Every sign-off that an act at these paths takes: a deeper one adds to those above it."""
+        """Yields every sign-off that applies at these paths; deeper ones add to those above."""
         for sign_off in self.policy.sign_offs_above(paths):
             if permission in sign_off.permissions and in_force(sign_off, self.time_us):
                 yield sign_off
 
-    def shows(self, who: IdentityRecord) -> bool:
-        """Whether an identity may read anything of the twin; if not, it is not there for it."""
+    def shows(self, caller: IdentityRecord) -> bool:
+        """Returns whether an identity may read any part of the twin. If not, it is hidden."""
         granted = (rule.path for rule in self.policy.rules if rule.effect is Effect.GRANT)
         return any(
-            self.decide(who, Permission.READ, path).allowed for path in (WHOLE_TWIN, *granted)
+            self.decide(caller, Permission.READ, path).allowed for path in (WHOLE_TWIN, *granted)
         )
 
 
 def require_signed(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> None:
-    """Refuses, with SIGN_OFF_MISSING, what too few of a sign-off's parties have signed."""
+    """Raises SIGN_OFF_MISSING if too few of a sign-off's parties have signed."""
     if not signed_enough(sign_off, authors):
         parties = ", ".join(party.text for party in sign_off.parties)
         raise LedgerError(Code.SIGN_OFF_MISSING, f"{sign_off.required} of {parties}")
 
 
 def require_keeper(authors: Iterable[IdentityRecord], member: MemberName) -> None:
-    """Lets pass when some author may keep a member's twins: create them, or take them over.
+    """Checks that some author may create a member's twins or accept twins for it.
 
     Raises:
         LedgerError: ACCESS_DENIED.
     """
-    if not any(who.role in KEEPERS and who.member == member for who in authors):
+    if not any(author.role in KEEPERS and author.member == member for author in authors):
         raise LedgerError(Code.ACCESS_DENIED, f"it needs an admin or operator of {member}")
 
 
 @lru_cache(maxsize=1024)
 def default_rules(owner: MemberName) -> tuple[Rule, ...]:
-    """The rules that hold for the whole of every twin of a member."""
+    """Returns the rules that cover the whole of every twin of a member."""
     return tuple(
         Rule(WHOLE_TWIN, Subject.parse(f"member:{owner}:{role}"), Effect.GRANT, permissions)
         for role, permissions in _DEFAULTS
@@ -172,24 +176,24 @@ def _denied(permission: Permission, path: str) -> str:
 
 
 def signed_enough(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> bool:
-    """Whether as many authors as required each sign for a party of their own.
+    """Returns whether enough authors signed, each for a different party.
 
-    Parties may overlap: a member, those of its identities that have a role, and one of these. As
-    each lies within the next, no other assignment counts more authors than the one in which the
-    narrowest parties choose first.
+    Parties may overlap: a member, its identities with one role, and one such identity. Each is
+    contained in the one before, so letting the narrowest parties choose first counts the most
+    authors.
     """
     free = {party.text for party in sign_off.parties}
-    left = [subjects_of(author.identity, author.role) for author in authors]
+    unassigned = [subjects_of(author.identity, author.role) for author in authors]
     for width in range(_WIDTHS):
-        waiting = []
-        for subjects in left:
+        remaining = []
+        for subjects in unassigned:
             if subjects[width] in free:
                 free.remove(subjects[width])
             else:
-                waiting.append(subjects)
-        left = waiting
+                remaining.append(subjects)
+        unassigned = remaining
     return len(sign_off.parties) - len(free) >= sign_off.required
 
 
 _WIDTHS: Final = 3
-"""An identity, its member's role, its member: a party is never everyone."""
+"""Identity, member with role, and member. A party is never everyone."""

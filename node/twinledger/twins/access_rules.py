@@ -1,6 +1,6 @@
-"""Rules about access as values, read from the wire: subjects, paths, permissions, effects.
+"""Access rules as values, parsed from protobuf: subjects, paths, permissions and effects.
 
-Their grammar stands in ``docs/formats``, "Policy". What they decide is ``twins.access``'s matter.
+``docs/formats``, "Policy", defines their grammar. ``twins.access`` decides by them.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from twinledger.ledger.roles import Role
 from twinledger.v1 import access_pb2
 
 PolicyPath = NewType("PolicyPath", str)
-"""A part of a twin, as the keys of its own tree begin; empty for the whole twin."""
+"""A part of a twin, written as a prefix of its tree's keys. Empty for the whole twin."""
 
 WHOLE_TWIN = PolicyPath("")
 RELATIONSHIPS = "relationship"
@@ -28,7 +28,7 @@ _TOPS = ("", "reported", "desired", RELATIONSHIPS)
 
 
 class Permission(IntFlag):
-    """What may be done; the numbers stand in the state, as one sum."""
+    """The permitted actions. The state stores the sum of their numbers."""
 
     READ = 1
     WRITE = 2
@@ -38,7 +38,7 @@ class Permission(IntFlag):
 
 
 class Effect(IntEnum):
-    """What a rule does with its permissions; the numbers stand on the wire and in the state."""
+    """Whether a rule grants or revokes. The numbers are used on the wire and in the state."""
 
     GRANT = 1
     REVOKE = 2
@@ -46,13 +46,13 @@ class Effect(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """Whom a rule is about; what is None is not asked for.
+    """The identities that a rule applies to. A field that is None matches all.
 
     Attributes:
-        text: The subject as written, which is how the state keeps it.
-        member: Identities of this member only.
-        role: Identities of this role only.
-        identity: This identity only.
+        text: The subject as written, which is how the state stores it.
+        member: Only identities of this member.
+        role: Only identities with this role.
+        identity: Only this identity.
     """
 
     text: str
@@ -61,14 +61,14 @@ class Subject:
     identity: IdentityName | None = None
 
     @classmethod
-    @lru_cache(maxsize=4096)  # the same few stand in nearly every policy
+    @lru_cache(maxsize=4096)  # the same few occur in nearly every policy
     def parse(cls, text: str) -> Subject:
-        """Reads a subject as written, or raises BAD_SUBJECT."""
-        found = _SUBJECT.fullmatch(text)
-        if found is None:
+        """Parses a subject, or raises BAD_SUBJECT."""
+        parts = _SUBJECT.fullmatch(text)
+        if parts is None:
             raise LedgerError(Code.BAD_SUBJECT, names.shown(text))
-        member, identity = found["member"], found["identity"]
-        role = found["role"] or found["any_role"]
+        member, identity = parts["member"], parts["identity"]
+        role = parts["role"] or parts["any_role"]
         return cls(
             text,
             MemberName(member) if member else None,
@@ -78,7 +78,7 @@ class Subject:
 
 
 def subjects_of(identity: IdentityName, role: Role) -> tuple[str, ...]:
-    """The texts of all subjects that mean an identity in its role, the narrowest first."""
+    """Returns the texts of all subjects that match an identity in its role, narrowest first."""
     member, role_name = names.member_of(identity), role.name.lower()
     return (
         f"identity:{identity}",
@@ -100,14 +100,14 @@ _SUBJECT = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """Gives permissions to a subject at and below a path, or takes them away.
+    """A rule that grants or revokes permissions for a subject at and below a path.
 
     Attributes:
-        path: Where it holds, with everything below.
-        subject: For whom.
-        effect: Whether it gives or takes.
-        permissions: Which.
-        expires_at_us: The block time from which on it counts no more; None: it always counts.
+        path: The path that it covers, with everything below.
+        subject: The identities that it applies to.
+        effect: Whether it grants or revokes.
+        permissions: The permissions that it grants or revokes.
+        expires_at_us: The first block time at which it no longer applies; None for never.
     """
 
     path: PolicyPath
@@ -119,14 +119,14 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class SignOff:
-    """Demands several signatures at and below a path.
+    """A rule that requires several signatures at and below a path.
 
     Attributes:
-        path: What it guards, with everything below.
-        permissions: Which acts take it.
-        required: How many of the parties must sign.
-        parties: Who may; each author counts for one party at most.
-        expires_at_us: The block time from which on it demands nothing; None: it always does.
+        path: The path that it covers, with everything below.
+        permissions: The actions that require it.
+        required: The number of parties that must sign.
+        parties: The parties that may sign. Each author counts for at most one.
+        expires_at_us: The first block time at which it no longer applies; None for never.
     """
 
     path: PolicyPath
@@ -137,12 +137,12 @@ class SignOff:
 
 
 def in_force(item: Rule | SignOff, time_us: int) -> bool:
-    """Whether it counts at a block's time."""
+    """Returns whether a rule or sign-off has not expired at a block time."""
     return item.expires_at_us is None or time_us < item.expires_at_us
 
 
 def upwards(path: str) -> Iterator[str]:
-    """The paths whose rules hold at a path: itself, all above it, and the whole twin at last."""
+    """Yields the paths whose rules cover a path: itself, its ancestors, then the whole twin."""
     while path:
         yield path
         path = path.rpartition("/")[0]
@@ -212,8 +212,8 @@ def read_sign_off(message: access_pb2.SignOff, limits: Limits) -> SignOff:
     if len(set(parties)) != len(parties) or len(parties) > limits.max_authors:
         raise LedgerError(Code.BAD_SIGN_OFF, f"at most {limits.max_authors} parties, each once")
     if not 1 <= message.required <= len(parties):
-        said = f"{message.required} signatures of {len(parties)} parties"
-        raise LedgerError(Code.BAD_SIGN_OFF, said)
+        detail = f"{message.required} signatures of {len(parties)} parties"
+        raise LedgerError(Code.BAD_SIGN_OFF, detail)
     return SignOff(path, permissions, message.required, parties, _expiry(message))
 
 
@@ -227,7 +227,7 @@ def _read_permissions(numbers: Iterable[int], path: PolicyPath) -> Permission:
         permission = _PERMISSIONS.get(number)
         if permission is None or permission in permissions:
             raise LedgerError(Code.BAD_RULE, f"permission {number} is unknown, or named twice")
-        if not _can_hold(permission, path):
+        if not _can_apply(permission, path):
             where = names.shown(path) if path else "the whole twin"
             raise LedgerError(Code.BAD_RULE, f"there is nothing to {permission.name} at {where}")
         permissions |= permission
@@ -236,8 +236,8 @@ def _read_permissions(numbers: Iterable[int], path: PolicyPath) -> Permission:
     return permissions
 
 
-def _can_hold(permission: Permission, path: PolicyPath) -> bool:
-    """A rule that could never decide anything is a mistake, and told so."""
+def _can_apply(permission: Permission, path: PolicyPath) -> bool:
+    """Returns whether a permission can matter at a path. A rule that cannot is refused."""
     section = path.partition("/")[0]
     if permission is Permission.WRITE:
         return section != RELATIONSHIPS

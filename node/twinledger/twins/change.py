@@ -1,4 +1,4 @@
-"""What every update of a twin has in common: where it stands, and how it moves the history on."""
+"""The steps that all updates of a twin share: origin, version check, and the next version."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def origin_of_write(context: Context, observed_at_us: int | None) -> Origin:
 
 
 def check_version(twin: Twin, expected: int | None) -> None:
-    """Compare-and-set: refuses a twin of another version with VERSION_MISMATCH."""
+    """Raises VERSION_MISMATCH if a version is expected and the twin has another."""
     if expected is not None and twin.version != expected:
         raise LedgerError(
             Code.VERSION_MISMATCH, f"{twin.twin_id} has {twin.version}, not {expected}"
@@ -39,16 +39,16 @@ def store_update(
     kind: EventKind,
     property_count: int | None = None,
 ) -> Event:
-    """Keeps a twin as its newest version, and tells of it."""
+    """Stores the twin's next version and returns the event."""
     after = next_version(twin, context, property_count)
     state.put(state_keys.twin_key(after.twin_id), after.encode())
     return Event(kind, after.twin_id, after.version)
 
 
 def next_version(twin: Twin, context: Context, property_count: int | None = None) -> Twin:
-    """The twin after one more update: version and history head move on together.
+    """Returns the twin after one more update, with the next version and history head.
 
-    Its property root stays behind: it is computed once, when the whole block is judged.
+    The property root is not updated here. It is computed once, after the whole block is judged.
     """
     version = twin.version + 1
     count = twin.property_count if property_count is None else property_count

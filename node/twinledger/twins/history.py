@@ -15,6 +15,6 @@ def next_head(
     height: int,
     block_time: Timestamp,
 ) -> bytes:
-    """The history head after one more update; before the first it is 32 zero bytes."""
+    """Returns the history head after one more update. Before the first it is 32 zero bytes."""
     item = encode([twin_id, version, transaction_id, operation_index, height, block_time])
     return domains.domain_hash(domains.HISTORY, head + item)

@@ -1,4 +1,4 @@
-"""A twin's policy as the state keeps it: rules and sign-offs, in one leaf."""
+"""A twin's policy as the state stores it: rules and sign-offs in one leaf."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from twinledger.twins.access_rules import (
 )
 
 RULE_BYTES: Final = 192
-"""Of a policy's leaf, for each rule that it may have. Each change writes all of it."""
+"""The bytes that a policy's leaf may have per allowed rule. Each change rewrites the leaf."""
 
 _POLICY = MapForm(rules=str, sign_offs=str)
 _REVOKE, _GRANT = f" {Effect.REVOKE.name}", f" {Effect.GRANT.name}"
@@ -30,24 +30,24 @@ _NEVER = "never"
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """What is said of a twin beyond the rules that hold for every twin.
+    """A twin's own rules and sign-offs, in addition to the default rules.
 
-    It stays the text that the state has, and only what is asked for is read: every update of a twin
-    asks for a little of its policy, however large that is.
+    It keeps the text from the state and parses lines on demand, because every update of a twin
+    needs only a small part of its policy, however large that is.
     """
 
     _rules: dict[str, str] = field(default_factory=dict)
     """Permissions and expiry by path, subject and effect."""
     _sign_offs: dict[str, str] = field(default_factory=dict)
-    """Permissions, expiry, how many are required, and the parties, by path."""
+    """Permissions, expiry, required number and parties, by path."""
 
     @property
     def size(self) -> int:
-        """How many rules it has, and parties of sign-offs."""
+        """The number of its rules plus the parties of its sign-offs."""
         return len(self._rules) + sum(len(sign_off.parties) for sign_off in self.sign_offs)
 
     def encode(self) -> bytes:
-        """The canonical leaf."""
+        """Returns the canonical leaf."""
         return _POLICY.encode(_lines(self._rules), _lines(self._sign_offs))
 
     @classmethod
@@ -74,16 +74,16 @@ class Policy:
         return tuple([_read_sign_off(*item) for item in sorted(self._sign_offs.items())])
 
     def rule(self, path: PolicyPath, subject: Subject, effect: Effect) -> Rule | None:
-        """The rule of a path, a subject and an effect."""
+        """Returns the rule with a path, subject and effect, or None."""
         key = _rule_key(path, subject, effect)
         return _read_rule(key, self._rules[key]) if key in self._rules else None
 
     def deciding(
         self, subjects: Iterable[str], permission: Permission, path: str, time_us: int
     ) -> Rule | None:
-        """The rule that decides whether subjects have a permission at a path, if one does.
+        """Returns the rule that decides whether subjects have a permission at a path, or None.
 
-        That is the one with the deepest path, and there one that revokes.
+        The deepest path decides, and there a revocation comes first.
         """
         if not self._rules:
             return None
@@ -91,76 +91,76 @@ class Policy:
         ends = [f" {subject}{effect}" for effect in (_REVOKE, _GRANT) for subject in subjects]
         for above in upwards(path):
             for end in ends:
-                kept = self._rules.get(above + end)
+                stored = self._rules.get(above + end)
                 if (
-                    kept is not None
-                    and int(kept.partition(" ")[0]) & wanted
-                    and _counts(kept, time_us)
+                    stored is not None
+                    and int(stored.partition(" ")[0]) & wanted
+                    and _in_force(stored, time_us)
                 ):
-                    return _read_rule(above + end, kept)
+                    return _read_rule(above + end, stored)
         return None
 
     def sign_off(self, path: str) -> SignOff | None:
-        """The sign-off of a path."""
-        kept = self._sign_offs.get(path)
-        return None if kept is None else _read_sign_off(path, kept)
+        """Returns the sign-off of a path, or None."""
+        stored = self._sign_offs.get(path)
+        return None if stored is None else _read_sign_off(path, stored)
 
     def sign_offs_above(self, paths: Iterable[str]) -> Iterator[SignOff]:
-        """The sign-offs of these paths and of all above them, each once."""
+        """Yields the sign-offs of these paths and of their ancestors, each once."""
         if self._sign_offs:
             for above in dict.fromkeys([above for path in paths for above in upwards(path)]):
                 if above in self._sign_offs:
                     yield _read_sign_off(above, self._sign_offs[above])
 
     def without_expired(self, time_us: int) -> Policy:
-        """The policy less what counts no more at a block's time."""
+        """Returns the policy without the rules and sign-offs that have expired at a block time."""
         return Policy(
-            {key: kept for key, kept in self._rules.items() if _counts(kept, time_us)},
-            {key: kept for key, kept in self._sign_offs.items() if _counts(kept, time_us)},
+            {key: stored for key, stored in self._rules.items() if _in_force(stored, time_us)},
+            {key: stored for key, stored in self._sign_offs.items() if _in_force(stored, time_us)},
         )
 
     def with_rule(self, rule: Rule) -> Policy:
-        """The policy with a rule in place of the one it replaces."""
-        kept = f"{int(rule.permissions)} {_time(rule.expires_at_us)}"
+        """Returns the policy with a rule added or replaced."""
+        stored = f"{int(rule.permissions)} {_time(rule.expires_at_us)}"
         key = _rule_key(rule.path, rule.subject, rule.effect)
-        return Policy({**self._rules, key: kept}, self._sign_offs)
+        return Policy({**self._rules, key: stored}, self._sign_offs)
 
     def without_rule(self, rule: Rule) -> Policy:
-        """The policy less one of its rules."""
+        """Returns the policy without one of its rules."""
         key = _rule_key(rule.path, rule.subject, rule.effect)
         return Policy(_without(self._rules, key), self._sign_offs)
 
     def with_sign_off(self, sign_off: SignOff) -> Policy:
-        """The policy with a sign-off in place of the one it replaces."""
+        """Returns the policy with a sign-off added or replaced."""
         words = [str(int(sign_off.permissions)), _time(sign_off.expires_at_us)]
         words += [str(sign_off.required), *[party.text for party in sign_off.parties]]
         return Policy(self._rules, {**self._sign_offs, sign_off.path: " ".join(words)})
 
     def without_sign_off(self, path: PolicyPath) -> Policy:
-        """The policy less the sign-off of a path."""
+        """Returns the policy without the sign-off of a path."""
         return Policy(self._rules, _without(self._sign_offs, path))
 
 
 NO_POLICY: Final = Policy()
-"""What most twins have: only the rules that hold for every twin."""
+"""The policy of most twins: only the default rules apply."""
 
 
 POLICIES = b"policy/"
 
 
 def policy_key(twin_id: TwinId) -> bytes:
-    """Where the state keeps a twin's policy."""
+    """Returns the state key of a twin's policy."""
     return POLICIES + twin_id.encode()
 
 
 def load_policy(state: StateView, twin_id: TwinId) -> Policy:
-    """A twin's policy, which is empty when nothing was ever said."""
+    """Returns a twin's policy, or the empty one if it has none."""
     raw = state.get(policy_key(twin_id))
     return NO_POLICY if raw is None else Policy.decode(raw)
 
 
 def store_policy(state: StateDraft, twin_id: TwinId, policy: Policy) -> None:
-    """Keeps a policy; an empty one has no leaf."""
+    """Stores a policy. An empty one has no leaf."""
     if policy == NO_POLICY:
         state.delete(policy_key(twin_id))
     else:
@@ -179,16 +179,16 @@ def _without(items: dict[str, str], key: str) -> dict[str, str]:
     return {each: item for each, item in items.items() if each != key}
 
 
-def _counts(kept: str, time_us: int) -> bool:
-    """Whether a rule or sign-off is in force, without reading it: many may have expired."""
-    expires = kept.split(" ", 2)[1]
+def _in_force(stored: str, time_us: int) -> bool:
+    """Returns whether a rule or sign-off is in force, without parsing it: many may be expired."""
+    expires = stored.split(" ", 2)[1]
     return expires == _NEVER or time_us < int(expires)
 
 
-def _read_rule(key: str, kept: str) -> Rule:
+def _read_rule(key: str, stored: str) -> Rule:
     try:
         path, subject, effect = key.split(" ")
-        permissions, expires = kept.split(" ")
+        permissions, expires = stored.split(" ")
         return Rule(
             PolicyPath(path),
             Subject.parse(subject),
@@ -200,9 +200,9 @@ def _read_rule(key: str, kept: str) -> Rule:
         raise _damaged() from None
 
 
-def _read_sign_off(path: str, kept: str) -> SignOff:
+def _read_sign_off(path: str, stored: str) -> SignOff:
     try:
-        permissions, expires, required, *parties = kept.split(" ")
+        permissions, expires, required, *parties = stored.split(" ")
         return SignOff(
             PolicyPath(path),
             Permission(int(permissions)),

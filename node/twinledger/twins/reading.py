@@ -12,13 +12,13 @@ from twinledger.twins.records import Property, Relationship, Twin
 
 
 def find_twin(state: StateView, twin_id: TwinId) -> Twin | None:
-    """A twin, or None when there never was one of this id."""
+    """Returns a twin, or None if none with this id was ever created."""
     raw = state.get(state_keys.twin_key(twin_id))
     return None if raw is None else Twin.decode(twin_id, raw)
 
 
 def load_twin(state: StateView, twin_id: TwinId) -> Twin:
-    """A twin that must exist.
+    """Returns a twin that must exist.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND.
@@ -30,7 +30,7 @@ def load_twin(state: StateView, twin_id: TwinId) -> Twin:
 
 
 def load_active_twin(state: StateView, twin_id: TwinId) -> Twin:
-    """A twin that must exist and live.
+    """Returns a twin that must exist and not be retired.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND or TWIN_RETIRED.
@@ -42,32 +42,32 @@ def load_active_twin(state: StateView, twin_id: TwinId) -> Twin:
 
 
 def twins(state: SortedState, prefix: str = "") -> Iterator[Twin]:
-    """The twins whose ids begin with the prefix, in the order of their ids' bytes."""
+    """Yields the twins whose ids begin with the prefix, in byte order of their ids."""
     for key, raw in state.scan(state_keys.TWINS + prefix.encode()):
         yield Twin.decode(TwinId(key[len(state_keys.TWINS) :].decode()), raw)
 
 
 def properties(state: SortedState, twin_id: TwinId) -> tuple[Property, ...]:
-    """A twin's properties, ordered by section (desired, reported) and path, by bytes."""
+    """Returns a twin's properties in byte order of section (desired, reported) and path."""
     prefix = state_keys.properties_prefix(twin_id)
     return tuple(
         [_read_property(key[len(prefix) :].decode(), raw) for key, raw in state.scan(prefix)]
     )
 
 
-def _read_property(place: str, raw: bytes) -> Property:
-    section, _, path = place.partition("/")
+def _read_property(suffix: str, raw: bytes) -> Property:
+    section, _, path = suffix.partition("/")
     return Property.decode(PropertyPath(path), Section(section), raw)
 
 
 def relationships(state: SortedState, twin_id: TwinId) -> tuple[Relationship, ...]:
-    """A twin's outgoing relationships, ordered by name and target, by bytes."""
+    """Returns a twin's outgoing relationships in byte order of name and target."""
     prefix = state_keys.relationships_prefix(twin_id)
     return tuple(
         [_read_relationship(key[len(prefix) :].decode(), raw) for key, raw in state.scan(prefix)]
     )
 
 
-def _read_relationship(place: str, raw: bytes) -> Relationship:
-    name, _, target_id = place.partition("/")
+def _read_relationship(suffix: str, raw: bytes) -> Relationship:
+    name, _, target_id = suffix.partition("/")
     return Relationship.decode(RelationshipName(name), TwinId(target_id), raw)

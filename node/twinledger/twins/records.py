@@ -1,7 +1,7 @@
-"""A twin's records in the agreed state: itself, its properties, its relationships, their origins.
+"""A twin's records in the agreed state: the twin, its properties and relationships, and origins.
 
-A property's or a relationship's record is kept with the salt of its leaf in the twin's tree. What
-the leaf hashes is the record without it.
+The record of a property or relationship includes the salt of its leaf in the twin's tree. The leaf
+hashes the record without that field.
 """
 
 from __future__ import annotations
@@ -45,24 +45,24 @@ _ORIGIN = MapForm(
 PROPERTY_FORM = MapForm(origin=dict, salt=bytes, value=object)
 RELATIONSHIP_FORM = MapForm(origin=dict, salt=bytes)
 _NUMBER_SIZE = 9
-"""Of the encoding of an int or a double."""
+"""The size of an encoded int or double."""
 
 
 @dataclass(frozen=True, slots=True)
 class Twin:
-    """A twin's own leaf.
+    """A twin's own record, a leaf of the state tree.
 
     Attributes:
         twin_id: Its id.
-        model: What kind of thing it is.
+        model: The kind of thing that it represents.
         owner: The member that owns it.
-        version: How many updates it has had; 1 after its creation.
-        history_head: The hash chain over all its updates.
-        retired: Whether its life has ended.
-        successor_id: The twin that took its place.
-        property_count: How many properties it has, both sections together.
-        property_root: The root of its tree: of its properties and relationships.
-        property_height: The block that last changed that tree; 0 when none ever did.
+        version: The number of its updates; 1 after its creation.
+        history_head: The end of the hash chain over its updates.
+        retired: Whether it is retired.
+        successor_id: The twin that replaced it.
+        property_count: The number of its properties in both sections.
+        property_root: The root of its tree of properties and relationships.
+        property_height: The block that last changed that tree; 0 if none ever did.
     """
 
     twin_id: TwinId
@@ -82,11 +82,11 @@ class Twin:
         return Branch(self.property_root, self.property_height)
 
     def with_tree(self, tree: Branch) -> Twin:
-        """The twin with another tree."""
+        """Returns the twin with another tree."""
         return replace(self, property_root=tree.hash, property_height=tree.height)
 
     def encode(self) -> bytes:
-        """The canonical leaf."""
+        """Returns the canonical leaf."""
         return _TWIN.encode(
             self.history_head,
             self.model,
@@ -112,15 +112,15 @@ class Twin:
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Where something in the state came from: two clocks, the device's and the ledger's.
+    """The source of a write, with two times: the device's and the ledger's.
 
     Attributes:
         transaction_id: The transaction that wrote it.
-        authors: Who signed that transaction, in order.
-        observed_at_us: The device's time; None when it was not stated.
+        authors: The signers of that transaction, in order.
+        observed_at_us: The device's time; None if it was not stated.
         block_time_us: The block's time.
-        height: The block.
-        index: The transaction's place in the block.
+        height: The block's height.
+        index: The transaction's position in the block.
     """
 
     transaction_id: TransactionId
@@ -131,7 +131,7 @@ class Origin:
     index: int
 
     def encode(self) -> bytes:
-        """The canonical map."""
+        """Returns the canonical map."""
         observed = None if self.observed_at_us is None else Timestamp(self.observed_at_us)
         return _ORIGIN.encode(
             list(self.authors),
@@ -197,29 +197,32 @@ class Relationship:
 
 
 def encode_property(value: CanonicalValue, origin: bytes, salt: bytes) -> bytes:
-    """A property's record, with an encoded origin: all changes of one operation share it."""
+    """Returns a property's record. `origin` is encoded, because an operation's changes share it."""
     return PROPERTY_FORM.join(origin, encode(salt), encode(value))
 
 
 def property_number(raw: bytes) -> int | float | None:
-    """The number in a property's record, or DATA_DAMAGED; None for any other value, unread."""
+    """Returns the number in a property's record, or raises DATA_DAMAGED.
+
+    Returns None for any other value, without decoding a long one.
+    """
     encoded = last_of_leaf(PROPERTY_FORM, raw)
     value = decode_leaf(encoded) if len(encoded) == _NUMBER_SIZE else None
     return value if type(value) is int or type(value) is float else None
 
 
 def encode_relationship(origin: bytes, salt: bytes) -> bytes:
-    """A relationship's record, with an encoded origin."""
+    """Returns a relationship's record. `origin` is encoded."""
     return RELATIONSHIP_FORM.join(origin, encode(salt))
 
 
 def relationship_origin(raw: bytes) -> Origin:
-    """The origin in a relationship's record, or DATA_DAMAGED."""
+    """Returns the origin in a relationship's record, or raises DATA_DAMAGED."""
     return Origin.read(split_leaf(RELATIONSHIP_FORM, raw)[0])
 
 
 def written_height(leaf: TwinLeaf) -> int:
-    """The block that wrote a leaf of a twin's tree, or DATA_DAMAGED."""
+    """Returns the height of the block that wrote a twin's leaf, or raises DATA_DAMAGED."""
     match decode_leaf(leaf.record):
         case {"origin": origin}:
             return Origin.read(origin).height

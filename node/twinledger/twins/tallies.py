@@ -1,12 +1,12 @@
-"""Counts that follow from a twin's records, kept beside them so that execution never scans.
+"""Counts derived from a twin's records, stored beside them so that execution never scans.
 
-They are in no tree: whoever has the records can count again, as the installation of a snapshot
-does. Keys are those of the state, cut where the counted records part:
+They are in no tree, because they can be recounted from the records, as the installation of a
+snapshot does. Their keys resemble the common prefixes of the counted records:
 
-* ``property/ID/SECTION/FOLDER``: the properties and folders right in a folder of paths; a path with
-  a count has properties below it;
+* ``property/ID/SECTION/FOLDER``: the properties and folders directly in a folder of paths;
+  a path with a count has properties below it;
 * ``relationship/ID``: the outgoing relationships of a twin;
-* ``incoming/ID/MEMBER``: those to a twin that identities of a member made.
+* ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 
 from __future__ import annotations
@@ -19,27 +19,27 @@ from twinledger.ledger.state import StateDraft
 from twinledger.twins.records import Origin, relationship_origin
 
 _SECTION_DEPTH = 2
-"""Slashes in the key of a section, the folder that is never counted."""
+"""The slashes in the key of a section. Sections are never counted."""
 
 
 def add_property(state: StateDraft, key: bytes) -> None:
-    """Counts a property that appears at a key of the state.
+    """Counts a new property, given its state key.
 
     Raises:
-        LedgerError: PATH_CONFLICT, when it would lie below another, or above: a reader could not
-            show them as one tree.
+        LedgerError: PATH_CONFLICT, if it would lie below or above another property, because a
+            reader could not display them as one tree.
     """
     if state.tally(key):
         raise LedgerError(Code.PATH_CONFLICT, f"other properties lie below {_path(key)}")
     for folder in _folders(key):
         if state.count(folder, 1) > 1:
-            return  # it was there, and so were those above it
+            return  # the folder existed, and so did those above it
         if state.get(folder) is not None:
             raise LedgerError(Code.PATH_CONFLICT, f"{_path(key)} lies below {_path(folder)}")
 
 
 def remove_property(state: StateDraft, key: bytes) -> None:
-    """Counts a property no more."""
+    """Removes a property from the counts."""
     for folder in _folders(key):
         if state.count(folder, -1):
             return
@@ -48,17 +48,17 @@ def remove_property(state: StateDraft, key: bytes) -> None:
 def count_relationship(
     state: StateDraft, source_id: TwinId, target_id: TwinId, maker: MemberName, by: int
 ) -> int:
-    """Counts a relationship that appears or disappears.
+    """Counts a relationship that is added (`by` is 1) or removed (-1).
 
     Returns:
-        How many the source has now, or the target has from its maker, whichever is more.
+        The larger of the source's outgoing count and the target's count from `maker`.
     """
     outgoing = state.count(f"relationship/{source_id}".encode(), by)
     return max(outgoing, state.count(f"incoming/{target_id}/{maker}".encode(), by))
 
 
 def maker_of(origin: Origin) -> MemberName:
-    """The member that a relationship counts for: its first author's."""
+    """Returns the member that a relationship counts for: that of its first author."""
     return member_of(origin.authors[0])
 
 
@@ -70,7 +70,7 @@ def add_relationship(state: StateDraft, key: bytes, raw: bytes) -> None:
 
 
 def _folders(key: bytes) -> Iterator[bytes]:
-    """The folders that a property's key lies in, the deepest first."""
+    """Yields the folders that contain a property's key, the deepest first."""
     for _ in range(key.count(b"/") - _SECTION_DEPTH - 1):
         key = key.rpartition(b"/")[0]
         yield key

@@ -1,8 +1,8 @@
-"""A twin's own tree: its leaves are its properties and relationships, its root stands in its leaf.
+"""A twin's own tree. Its leaves are properties and relationships; its root is in the twin's record.
 
-``docs/formats``, "A twin's tree", defines it. It is hashed, stored and proven as the state tree is,
-but a leaf's value is hashed with a salt, so that who is shown one leaf cannot guess the others.
-``tree_proof`` verifies what is shown of it.
+``docs/formats``, "A twin's tree", defines it. It is hashed, stored and proven like the state tree,
+except that a leaf's value is hashed with a salt, so that disclosing one leaf does not let anyone
+guess the others. ``tree_proof`` verifies disclosed leaves.
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ class TwinLeaf(NamedTuple):
 
 
 def leaf_salt(transaction_salt: bytes, operation_index: int, key: bytes) -> bytes:
-    """The salt of the leaf that an operation writes; it tells nothing of the transaction's salt."""
+    """Returns the salt of a written leaf. It reveals nothing about the transaction's salt."""
     content = transaction_salt + operation_index.to_bytes(4, "big") + key
     return domains.domain_hash(domains.TWIN_SALT, content)[:SALT_SIZE]
 
 
 def path_of(key: bytes) -> bytes:
-    """The 256 turns that lead from the root of a twin's tree to a key."""
+    """Returns the 256 bits that lead from the root of a twin's tree to a key."""
     return sha256(domains.TWIN_PATH + key).digest()
 
 
 def hash_record(salt: bytes, record: bytes) -> bytes:
-    """What a leaf tells of its record."""
+    """Returns the salted hash of a record, which its leaf contains."""
     return sha256(domains.TWIN_VALUE + salt + record).digest()
 
 
@@ -60,27 +60,27 @@ def update_tree(
     """Changes leaves of a twin's tree.
 
     Args:
-        reader: Gives the pages of the twin's tree.
-        twin_id: Whose tree it is.
-        parent: The tree's root, and the block that last changed it; an empty tree has no pages.
-        height: The block's; greater than the parent's.
-        changes: Keys with their new leaves; None deletes, absent keys too.
+        reader: The source of the tree's pages.
+        twin_id: The twin.
+        parent: The tree's root, and the block that last changed it. An empty tree has no pages.
+        height: The block's height; greater than the parent's.
+        changes: Keys with their new leaves. None deletes a key, even an absent one.
 
     Returns:
-        None when the tree is the one it was.
+        The update, or None if the tree is unchanged.
 
     Raises:
-        LedgerError: DATA_DAMAGED, when a page is not what the page above it says.
+        LedgerError: DATA_DAMAGED, if a page does not match the page above it.
     """
     tree = twin_id.encode()
     leaves: list[Change] = [_change(key, leaf) for key, leaf in changes.items()]
-    before = None if parent.hash == EMPTY else parent
-    done = update_leaves(reader, before, height, leaves, tree)
-    if done.root == parent.hash:
+    previous = None if parent.hash == EMPTY else parent
+    result = update_leaves(reader, previous, height, leaves, tree)
+    if result.root == parent.hash:
         return None
-    if done.root == EMPTY:
-        return TreeUpdate(EMPTY, {}, done.stale)
-    return done
+    if result.root == EMPTY:
+        return TreeUpdate(EMPTY, {}, result.stale)
+    return result
 
 
 def _change(key: bytes, leaf: TwinLeaf | None) -> Change:
@@ -89,9 +89,9 @@ def _change(key: bytes, leaf: TwinLeaf | None) -> Change:
 
 
 def prove_leaf(reader: PageReader, twin_id: str, root: Branch, key: bytes) -> StateProof:
-    """The way of a key through a twin's tree: of its leaf, or of where the leaf would be.
+    """Returns the proof of a key's leaf in a twin's tree, or of its absence.
 
     Raises:
-        LedgerError: DATA_DAMAGED, when a page is not what the page above it says.
+        LedgerError: DATA_DAMAGED, if a page does not match the page above it.
     """
     return prove_path(reader, root, path_of(key), twin_id.encode())

@@ -1,7 +1,7 @@
-"""Verifying what is shown of a twin's tree: one leaf, that there is none, or all that there are.
+"""Verifies claims about a twin's tree: one leaf, the absence of one, or the set of all leaves.
 
-A verifier has the property root from the twin's own leaf, which a state proof shows. Whatever the
-bytes, these functions raise PROOF_INVALID or nothing.
+A verifier takes the property root from the twin's own record, which a state proof covers. For any
+input, these functions either succeed or raise PROOF_INVALID.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ def verify_leaf(root: bytes, leaf: TwinLeaf, proof: StateProof) -> None:
     Raises:
         LedgerError: PROOF_INVALID.
     """
-    state_proof.verify_leaf(root, path_of(leaf.key), _shown_hash(leaf), proof)
+    state_proof.verify_leaf(root, path_of(leaf.key), _value_hash(leaf), proof)
 
 
 def verify_no_leaf(root: bytes, key: bytes, proof: StateProof) -> None:
@@ -46,28 +46,28 @@ def verify_leaves(root: bytes, leaves: Iterable[TwinLeaf]) -> None:
 
 
 def property_root(leaves: Iterable[TwinLeaf]) -> bytes:
-    """The root of the tree of these leaves and no other, in any order.
+    """Returns the root of the tree of exactly these leaves, given in any order.
 
-    It takes at most 256 hashes for each leaf, and memory for the leaves alone.
+    It needs at most 256 hashes per leaf, and memory only for the leaves.
 
     Raises:
-        LedgerError: PROOF_INVALID, when a key comes twice or a salt has another size.
+        LedgerError: PROOF_INVALID, if a key occurs twice or a salt has the wrong size.
     """
-    standing = sorted([(path_of(leaf.key), _shown_hash(leaf)) for leaf in leaves])
-    if not standing:
+    ordered = sorted([(path_of(leaf.key), _value_hash(leaf)) for leaf in leaves])
+    if not ordered:
         return EMPTY
-    waiting: list[_Left] = []
-    for (path, value_hash), (following, _) in pairwise(standing):
+    pending: list[_Left] = []
+    for (path, value_hash), (following, _) in pairwise(ordered):
         parting = MAX_DEPTH - (_number(path) ^ _number(following)).bit_length()
         if parting == MAX_DEPTH:
             _refuse("a leaf of the twin is shown twice")
-        found = _joined(waiting, _leaf(path, value_hash), parting + 1)
-        waiting.append(_Left(found, parting))
-    return _joined(waiting, _leaf(*standing[-1]), 0).hash
+        subtree = _joined(pending, _leaf(path, value_hash), parting + 1)
+        pending.append(_Left(subtree, parting))
+    return _joined(pending, _leaf(*ordered[-1]), 0).hash
 
 
-class _Grown(NamedTuple):
-    """A subtree: its hash, its depth, one of its paths, and whether it is a leaf alone."""
+class _Subtree(NamedTuple):
+    """A subtree: its hash, its depth, one of its paths, and whether it is a single leaf."""
 
     hash: bytes
     depth: int
@@ -76,46 +76,46 @@ class _Grown(NamedTuple):
 
 
 class _Left(NamedTuple):
-    """A left half that waits for its right one; both hang at the depth where their paths part."""
+    """A left half that awaits its right half, and the depth at which their paths diverge."""
 
-    half: _Grown
+    half: _Subtree
     parting: int
 
 
-def _leaf(path: bytes, value_hash: bytes) -> _Grown:
-    return _Grown(leaf_hash(path, value_hash), MAX_DEPTH, path, True)
+def _leaf(path: bytes, value_hash: bytes) -> _Subtree:
+    return _Subtree(leaf_hash(path, value_hash), MAX_DEPTH, path, True)
 
 
-def _joined(waiting: list[_Left], found: _Grown, depth: int) -> _Grown:
-    """What is found, joined with every left half that hangs at a depth or deeper, and raised."""
-    while waiting and waiting[-1].parting >= depth:
-        left, parting = waiting.pop()
-        right = _raised(found, parting + 1)
-        found = _Grown(node_hash(left.hash, right.hash), parting, found.path, False)
-    return _raised(found, depth)
+def _joined(pending: list[_Left], subtree: _Subtree, depth: int) -> _Subtree:
+    """Joins a subtree with every pending left half at `depth` or deeper; raises it to `depth`."""
+    while pending and pending[-1].parting >= depth:
+        left, parting = pending.pop()
+        right = _raised(subtree, parting + 1)
+        subtree = _Subtree(node_hash(left.hash, right.hash), parting, subtree.path, False)
+    return _raised(subtree, depth)
 
 
-def _raised(found: _Grown, depth: int) -> _Grown:
-    """The same leaves as a subtree further up, where nothing stands beside them."""
-    if found.is_leaf:
-        return found
-    raised, turns = found.hash, _number(found.path)
-    for place in range(found.depth - 1, depth - 1, -1):
-        right = turns >> (MAX_DEPTH - 1 - place) & 1
+def _raised(subtree: _Subtree, depth: int) -> _Subtree:
+    """Returns the subtree at a smaller depth that has the same leaves and only empty siblings."""
+    if subtree.is_leaf:
+        return subtree
+    raised, turns = subtree.hash, _number(subtree.path)
+    for level in range(subtree.depth - 1, depth - 1, -1):
+        right = turns >> (MAX_DEPTH - 1 - level) & 1
         raised = node_hash(EMPTY, raised) if right else node_hash(raised, EMPTY)
-    return _Grown(raised, depth, found.path, False)
+    return _Subtree(raised, depth, subtree.path, False)
 
 
 def _number(path: bytes) -> int:
     return int.from_bytes(path, "big")
 
 
-def _shown_hash(leaf: TwinLeaf) -> bytes:
-    # Of another size, salt and record could be cut apart elsewhere and still have the same hash.
+def _value_hash(leaf: TwinLeaf) -> bytes:
+    # With another size, the same bytes could be split into another salt and record.
     if len(leaf.salt) != SALT_SIZE:
         _refuse("the salt of a twin's leaf has 16 bytes")
     return hash_record(leaf.salt, leaf.record)
 
 
-def _refuse(why: str) -> NoReturn:
-    raise LedgerError(Code.PROOF_INVALID, why)
+def _refuse(detail: str) -> NoReturn:
+    raise LedgerError(Code.PROOF_INVALID, detail)

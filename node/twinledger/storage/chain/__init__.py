@@ -1,1 +1,9 @@
-"""The ``storage/chain`` package."""
+"""The chain on disk: headers, receipts, the agreed state, its Merkle trees and its indexes.
+
+All of it is derived from the log, so it is never synced. It does not execute blocks; it stores the
+results. State kinds and their indexes come from ``twins.state_kinds``.
+
+Read in this order: ``records`` (the layout), ``reader`` and ``trees`` (reading), ``store``
+(applying blocks, pruning), ``proofs``, ``set_changes`` (the changes of the witness set) and
+``record_names`` (descriptions of records, for audits).
+"""

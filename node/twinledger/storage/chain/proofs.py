@@ -1,4 +1,4 @@
-"""Proofs from the chain of one node: of its state and its twins at a height, and of its history."""
+"""Proofs from one node's chain: of its state and twins at a height, and of its history."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -26,7 +26,7 @@ from twinledger.twins.tree_proof import verify_leaf, verify_leaves
 
 
 class ProvenValue(NamedTuple):
-    """What a key of the state had at a height, None for nothing, and the proof of it."""
+    """The value of a key of the state at a height (None if absent), with its proof."""
 
     value: bytes | None
     proof: StateProof
@@ -42,7 +42,7 @@ class ProvenTwin(NamedTuple):
 class ProvenLeaf(NamedTuple):
     """A twin's leaf in the state tree, and one leaf of its own tree, each with its proof.
 
-    Without the leaf the proof is of its absence; without the twin there is none.
+    If `leaf` is None, `proof` proves its absence. If the twin is absent, `proof` is None.
     """
 
     twin: ProvenValue
@@ -51,20 +51,20 @@ class ProvenLeaf(NamedTuple):
 
 
 class ChainProofs:
-    """Makes proofs. Give it a snapshot: what it reads must be of one height."""
+    """Builds proofs. Pass it a snapshot, because all its reads must be at one height."""
 
     def __init__(self, chain: ChainReader) -> None:
-        """`chain` is what the proofs are about."""
+        """`chain` is the chain to prove things about."""
         self._chain = chain
 
     @property
     def size(self) -> int:
-        """How many leaves the history tree has."""
+        """The number of leaves in the history tree."""
         applied = self._chain.applied_height
         return 0 if applied is None else applied + 1
 
     def state(self, key: bytes, height: int) -> ProvenValue:
-        """Prove what a key had after the block of a height, under that block's state root.
+        """Proves the value of a key after a block, under that block's state root.
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED; PRUNED, naming the oldest height that can be proven;
@@ -77,12 +77,12 @@ class ChainProofs:
         if proof.end is not End.LEAF:
             return ProvenValue(None, proof)
         value = self._chain.trees.value_at(key, height)
-        with _held_against(f"The state at height {height} does not match its root"):
+        with _failure_is_damage(f"The state at height {height} does not match its root"):
             verify_presence(state_root, key, value or b"", proof)
         return ProvenValue(value, proof)
 
     def twin(self, twin_id: TwinId, height: int) -> ProvenTwin:
-        """Prove all of a twin as it was after the block of a height: itself and its tree's leaves.
+        """Proves a whole twin after a block: its record and all leaves of its tree.
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED, PRUNED, DATA_DAMAGED.
@@ -90,13 +90,13 @@ class ChainProofs:
         proven = self.state(twin_key(twin_id), height)
         if proven.value is None:
             return ProvenTwin(proven, ())
-        with _held_against(_other_leaves(twin_id, height)):
+        with _failure_is_damage(_leaves_mismatch(twin_id, height)):
             leaves = self._leaves(twin_id, height)
             verify_leaves(Twin.decode(twin_id, proven.value).property_root, leaves)
         return ProvenTwin(proven, leaves)
 
     def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenLeaf:
-        """Prove one leaf of a twin's tree, or its absence, as it was after the block of a height.
+        """Proves one leaf of a twin's tree, or its absence, after a block.
 
         `key` is that of the leaf: `reported/PATH`, `desired/PATH` or `relationship/NAME/TARGET`.
 
@@ -112,7 +112,7 @@ class ChainProofs:
         proof = prove_leaf(self._chain, twin_id, tree, key)
         if proof.end is not End.LEAF:
             return ProvenLeaf(twin, None, proof)
-        with _held_against(_other_leaves(twin_id, height)):
+        with _failure_is_damage(_leaves_mismatch(twin_id, height)):
             leaf = twin_leaf(key, self._chain.trees.value_at(record_key, height) or b"")
             verify_leaf(tree.hash, leaf, proof)
         return ProvenLeaf(twin, leaf, proof)
@@ -124,7 +124,7 @@ class ChainProofs:
         return tuple(sorted([leaf for leaf in leaves.values() if written_height(leaf) <= height]))
 
     def history_root(self, size: int) -> bytes:
-        """Return the history tree's root when it had so many leaves.
+        """Returns the root of the history tree of a size.
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED, BAD_REQUEST.
@@ -133,7 +133,7 @@ class ChainProofs:
         return root(self._chain.trees, size)
 
     def inclusion(self, height: int, size: int) -> tuple[bytes, ...]:
-        """Prove that the history tree of a size holds the header of a height.
+        """Proves that the history tree of a size contains the header of a height.
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED, BAD_REQUEST.
@@ -144,7 +144,7 @@ class ChainProofs:
         return inclusion_proof(self._chain.trees, height, size)
 
     def consistency(self, first: int, second: int) -> tuple[bytes, ...]:
-        """Prove that the history tree of the second size begins with that of the first.
+        """Proves that the history tree of the second size extends that of the first.
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED, BAD_REQUEST.
@@ -168,14 +168,14 @@ class ChainProofs:
             raise LedgerError(Code.BAD_REQUEST, f"no tree of size {second} holds {first} leaves")
 
 
-def _other_leaves(twin_id: TwinId, height: int) -> str:
+def _leaves_mismatch(twin_id: TwinId, height: int) -> str:
     return f"The properties of {twin_id} at height {height} do not match their root"
 
 
 @contextmanager
-def _held_against(told: str) -> Iterator[None]:
-    """What does not verify here was damaged on the disk."""
+def _failure_is_damage(detail: str) -> Iterator[None]:
+    """Reports a failed verification as damage on the disk."""
     try:
         yield
     except LedgerError as error:
-        raise damaged(told, REBUILD_CHAIN) from error
+        raise damaged(detail, REBUILD_CHAIN) from error

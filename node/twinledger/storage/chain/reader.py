@@ -40,7 +40,7 @@ from twinledger.twins.state_kinds import INCOMING, StateIndex
 
 @dataclass(frozen=True, slots=True)
 class StoredBlock:
-    """A block: what the log keeps of it, and what executing it gave."""
+    """A block: its log entry's content and the results of executing it."""
 
     header: bytes
     kind: EntryKind
@@ -51,18 +51,18 @@ class StoredBlock:
 
 
 class Bodies(Protocol):
-    """Where the bodies of blocks are: the log."""
+    """The source of block bodies: the log."""
 
     def entry(self, index: Index) -> Entry:
-        """Return the entry at an index."""
+        """Returns the entry at an index."""
         ...
 
 
 class NoBodies:
-    """Implements chain_reader.Bodies."""
+    """`Bodies` for a chain without a log, whose bodies are never read."""
 
     def entry(self, index: Index) -> Entry:
-        """Refuse.
+        """Always raises.
 
         Raises:
             LedgerError: INTERNAL.
@@ -71,10 +71,10 @@ class NoBodies:
 
 
 class ChainReader:
-    """The chain and its state as a view of the database shows them.
+    """Read access to the chain and its state through one view of the database.
 
-    Implements execution's StateReader. Any method raises LedgerError DATA_DAMAGED for what does
-    not read back as it was written, and StorageFailure when the disk gives nothing.
+    Implements execution's StateReader. Any method raises LedgerError DATA_DAMAGED for data that
+    does not read back as it was written, and StorageFailure if a read fails.
     """
 
     def __init__(self, view: View, bodies: Bodies, pages: PageCache) -> None:
@@ -85,7 +85,7 @@ class ChainReader:
 
     @property
     def view(self) -> View:
-        """The records themselves."""
+        """The raw records."""
         return self._view
 
     @property
@@ -97,36 +97,36 @@ class ChainReader:
     # The agreed state: execution's StateReader.
 
     def get(self, key: bytes) -> bytes | None:
-        """Return the value at a key of the agreed state."""
+        """Returns the value at a key of the agreed state."""
         return self._view.get(STATE_PREFIX + key)
 
     def tally(self, key: bytes) -> int:
-        """Return how many things are counted at a key."""
+        """Returns the count at a key of the tallies."""
         record = self._view.get(tally_key(key))
         return 0 if record is None else decode_height(record)
 
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Yield every key that begins with the prefix, with its value, keys ascending by bytes."""
+        """Yields every key that begins with the prefix, with its value, keys ascending by bytes."""
         start = STATE_PREFIX + prefix
         for key, value in self._view.scan(start, after_prefix(start)):
             yield key[len(STATE_PREFIX) :], value
 
     def scan_after(self, prefix: bytes, after: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Yield as `scan` does, but only keys greater than `after`: the next page."""
+        """Yields as `scan` does, but only keys greater than `after`: the next page."""
         start = STATE_PREFIX + max(prefix, after + b"\0")
         for key, value in self._view.scan(start, after_prefix(STATE_PREFIX + prefix)):
             yield key[len(STATE_PREFIX) :], value
 
     def seen(self, transaction_id: bytes) -> bool:
-        """Whether a block used this transaction's id up."""
+        """Returns whether a block consumed this transaction's id."""
         return self._view.get(transaction_key(transaction_id)) is not None
 
     def tree_page(self, key: PageKey) -> Page:
-        """Return a page of the state tree or of a twin's."""
+        """Returns a page of the state tree or of a twin's."""
         return self.trees.tree_page(key)
 
     def consortium_at(self, height: int) -> bytes:
-        """Return the consortium's leaf exactly after a block, whatever of the state is pruned.
+        """Returns the consortium's leaf after a block, even if that block's state is pruned.
 
         Raises:
             LedgerError: BLOCK_NOT_FOUND.
@@ -150,7 +150,7 @@ class ChainReader:
     # Blocks.
 
     def header(self, height: int) -> BlockHeader:
-        """Return a block's header.
+        """Returns a block's header.
 
         Raises:
             LedgerError: BLOCK_NOT_FOUND.
@@ -162,12 +162,12 @@ class ChainReader:
             raise _damaged(f"The header at height {height} is not readable") from error
 
     def header_bytes(self, height: int) -> bytes:
-        """Return a block's header as it was hashed.
+        """Returns a block's header as it was hashed.
 
         Raises:
             LedgerError: BLOCK_NOT_FOUND.
         """
-        # The record first: a block that another thread is just writing is there before its height.
+        # Read the record first: a block that another thread is writing appears before its height.
         record = self._view.get(header_key(height)) if height >= 0 else None
         if record is None:
             applied = self.applied_height
@@ -183,7 +183,7 @@ class ChainReader:
         return 0 if record is None else decode_height(record)
 
     def receipts(self, height: int) -> tuple[bytes, ...]:
-        """Return a block's receipts, having checked them against its header.
+        """Returns a block's receipts, checked against its header.
 
         Raises:
             LedgerError: BLOCK_NOT_FOUND; PRUNED, naming the oldest height.
@@ -191,9 +191,9 @@ class ChainReader:
         return self.outcomes(height)[0]
 
     def outcomes(self, height: int) -> tuple[tuple[bytes, ...], tuple[Refusal, ...]]:
-        """Return a block's receipts as `receipts` does, and why transactions had no effect.
+        """Returns a block's receipts as `receipts` does, and the reasons for its refusals.
 
-        The reasons are those that the node found which executed the block; no hash covers them.
+        The reasons come from the node that executed the block; no hash covers them.
         """
         root = self.header(height).receipts_root
         if height < self.receipts_from:
@@ -209,7 +209,7 @@ class ChainReader:
             raise _damaged(f"The refusals at height {height} are not readable") from error
 
     def block(self, height: int) -> StoredBlock:
-        """Return a block with its body.
+        """Returns a block with its body.
 
         Raises:
             LedgerError: BLOCK_NOT_FOUND; PRUNED, naming the oldest height.
@@ -217,26 +217,26 @@ class ChainReader:
         header = self.header_bytes(height)
         if height == 0:
             return StoredBlock(header, EntryKind.BLOCK, b"", *self.outcomes(height))
-        # The body first: who came by a snapshot has receipts of blocks whose bodies it has not.
+        # Read the body first: after a snapshot a node has receipts of blocks without their bodies.
         entry = self._bodies.entry(Index(height))
         return StoredBlock(header, entry.kind, entry.payload, *self.outcomes(height))
 
     # Indexes.
 
     def location(self, transaction_id: bytes) -> Location | None:
-        """Return where a transaction used its id up; None when it did not."""
+        """Returns the location at which a transaction's id was consumed, or None."""
         record = self._view.get(transaction_key(transaction_id))
         return None if record is None else decode_location(record)
 
     def updates(self, twin_id: str, after_version: int, limit: int) -> tuple[UpdatePlace, ...]:
-        """Return where the updates after a version stand, at most `limit`, versions ascending."""
-        # Not the key of the next version: after the greatest number there is none.
+        """Returns the locations of at most `limit` updates after a version, ascending."""
+        # Not the key of the next version: the greatest number has no successor.
         start, stop = (
             update_key(twin_id, after_version) + b"\0",
             after_prefix(updates_prefix(twin_id)),
         )
-        found = islice(self._view.scan(start, stop), limit)
-        return tuple([decode_update(key, record) for key, record in found])
+        records = islice(self._view.scan(start, stop), limit)
+        return tuple([decode_update(key, record) for key, record in records])
 
     def scan_index(self, index: StateIndex, prefix: bytes) -> Iterator[bytes]:
         """Yields the keys of an index that begin with a prefix, ascending, without the prefix."""
@@ -251,5 +251,5 @@ class ChainReader:
             yield name, source
 
 
-def _damaged(what: str) -> LedgerError:
-    return damaged(what, REBUILD_CHAIN)
+def _damaged(detail: str) -> LedgerError:
+    return damaged(detail, REBUILD_CHAIN)

@@ -1,4 +1,4 @@
-"""What a record of the chain is, in words, and the block that wrote it: for who looks at damage."""
+"""Describes a record of the chain in words, for the reports of audits."""
 
 import struct
 from collections.abc import Callable
@@ -8,14 +8,14 @@ from twinledger.twins import state_kinds
 
 
 class Named(NamedTuple):
-    """A record, and the height of the block that wrote it; None when the record does not tell."""
+    """A record's description, and the height of the block that wrote it, if the record has it."""
 
     words: str
     height: int | None
 
 
 def name_record(key: bytes, value: bytes) -> Named:
-    """Name a record by its key and by the value it should have; neither need be well-formed."""
+    """Describes a record from its key and its expected value. Both may be malformed."""
     if index := state_kinds.TABLE.indexes.get(key[:1]):
         return Named(f"{index.name} '{_text(key[1:])}'", None)
     try:
@@ -68,9 +68,9 @@ def _tally(key: bytes, _: bytes) -> Named:
 
 def _page(key: bytes, _: bytes) -> Named:
     tree, _, digits = key[8:].partition(b"\0")
-    whose = f"twin '{_text(tree)}'" if tree else "the state"
+    owner = f"twin '{_text(tree)}'" if tree else "the state"
     height = _number(key)
-    return Named(f"page '{_text(digits)}' of the tree of {whose}, of height {height}", height)
+    return Named(f"page '{_text(digits)}' of the tree of {owner}, of height {height}", height)
 
 
 def _history(key: bytes, _: bytes) -> Named:

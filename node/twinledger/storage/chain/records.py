@@ -1,4 +1,4 @@
-"""How blocks and state look in the chain's LevelDB. Big endian; a key's first byte is its kind.
+"""The layout of the chain's records in LevelDB. Big endian; a key's first byte is its kind.
 
 a                           applied height: u64
 b                           the oldest height whose receipts are kept: u64, nothing for 0
@@ -54,7 +54,7 @@ _HEIGHT: Final = struct.Struct(">Q")
 _NUMBERED: Final = struct.Struct(">cQ")
 _LOCATION: Final = struct.Struct(">QI")
 _UPDATE: Final = struct.Struct(">QII32s")
-"""Begins with the height under its twin, and with the version under its block."""
+"""The first field is the height in a twin's record, and the version in a block's."""
 _LENGTH: Final = struct.Struct(">I")
 _SUBTREE: Final = struct.Struct(">cBQ")
 _SUFFIX: Final = _NUMBERED.size
@@ -63,14 +63,14 @@ Change = tuple[bytes, bytes | None]
 
 
 class Location(NamedTuple):
-    """Where a transaction stands."""
+    """The position of a transaction in the chain."""
 
     height: int
     transaction_index: int
 
 
 class UpdatePlace(NamedTuple):
-    """Position of the update that made a version of a twin."""
+    """The location of the update that produced a version of a twin."""
 
     version: int
     height: int
@@ -80,22 +80,22 @@ class UpdatePlace(NamedTuple):
 
 
 def header_key(height: int) -> bytes:
-    """Return the key of a header."""
+    """Returns the key of a header."""
     return _NUMBERED.pack(b"h", height)
 
 
 def consortium_key(height: int) -> bytes:
-    """Return the key of the consortium's leaf after a block that changed it."""
+    """Returns the key of the consortium's leaf after a block that changed it."""
     return _NUMBERED.pack(b"c", height)
 
 
 def receipts_key(height: int) -> bytes:
-    """Return the key of a block's receipts."""
+    """Returns the key of a block's receipts."""
     return _NUMBERED.pack(b"r", height)
 
 
 def transaction_key(transaction_id: bytes) -> bytes:
-    """Return the key of a transaction's location."""
+    """Returns the key of a transaction's location."""
     return b"t" + transaction_id
 
 
@@ -120,35 +120,35 @@ def index_changes(key: bytes, previous: bytes | None, value: bytes | None) -> It
 
 
 def tally_key(key: bytes) -> bytes:
-    """Return the key of a tally."""
+    """Returns the key of a tally."""
     return b"k" + key
 
 
 def tally_changes(tallies: Mapping[bytes, int]) -> Iterator[Change]:
-    """Yield the records of tallies."""
+    """Yields the records of tallies."""
     for key, count in tallies.items():
         yield tally_key(key), encode_height(count) if count else None
 
 
 def updates_prefix(twin_id: str) -> bytes:
-    """Return what the keys of all updates of a twin begin with. No id holds a zero byte."""
+    """Returns the key prefix of a twin's updates. No id contains a zero byte."""
     return f"u{twin_id}\0".encode()
 
 
 def update_key(twin_id: str, version: int) -> bytes:
-    """Return the key of one update of a twin."""
+    """Returns the key of one update of a twin."""
     return updates_prefix(twin_id) + _HEIGHT.pack(version)
 
 
 def block_updates_key(height: int) -> bytes:
-    """Return the key of all updates that a block made."""
+    """Returns the key of all updates that a block made."""
     return _NUMBERED.pack(b"v", height)
 
 
 def after_prefix(prefix: bytes) -> bytes:
-    """Return the least key above all that begin with a prefix whose first byte is ASCII."""
-    kept = prefix.rstrip(b"\xff")
-    return kept[:-1] + bytes([kept[-1] + 1])
+    """Returns the least key above all keys with a prefix, whose first byte must be ASCII."""
+    stem = prefix.rstrip(b"\xff")
+    return stem[:-1] + bytes([stem[-1] + 1])
 
 
 def changes_of(execution: Execution) -> Iterator[Change]:
@@ -181,23 +181,23 @@ def changes_of(execution: Execution) -> Iterator[Change]:
     ]
     if updates:
         yield block_updates_key(height), encode_block_updates(updates)
-    for twin_id, place in updates:
-        yield update_change(twin_id, place)
+    for twin_id, location in updates:
+        yield update_change(twin_id, location)
 
 
-def update_change(twin_id: str, place: UpdatePlace) -> Change:
-    """Return the record of an update under its twin."""
-    version, *rest = place
+def update_change(twin_id: str, location: UpdatePlace) -> Change:
+    """Returns the record of an update under its twin."""
+    version, *rest = location
     return update_key(twin_id, version), _UPDATE.pack(*rest)
 
 
 def encode_list(items: Iterable[bytes]) -> bytes:
-    """Return byte strings as one record."""
+    """Returns byte strings as one record."""
     return b"".join([_LENGTH.pack(len(item)) + item for item in items])
 
 
 def decode_list(record: bytes) -> tuple[bytes, ...]:
-    """Return the items of a record; a damaged one gives others, which their root tells."""
+    """Returns the items of a record. Damage yields wrong items, which their root reveals."""
     items = list[bytes]()
     start = 0
     while start + _LENGTH.size <= len(record):
@@ -209,18 +209,18 @@ def decode_list(record: bytes) -> tuple[bytes, ...]:
 
 
 def decode_receipts(record: bytes) -> tuple[tuple[bytes, ...], bytes]:
-    """Return a block's receipts, and its refusals, of a record as `decode_list` reads it."""
+    """Splits a record into a block's receipts and its encoded refusals."""
     *receipts, refusals = decode_list(record) or (b"",)
     return tuple(receipts), refusals
 
 
 def encode_height(height: int) -> bytes:
-    """Return a height as a record."""
+    """Returns a height as a record."""
     return _HEIGHT.pack(height)
 
 
 def decode_height(record: bytes) -> int:
-    """Return the height of a record.
+    """Returns the height of a record.
 
     Raises:
         LedgerError: DATA_DAMAGED.
@@ -229,12 +229,12 @@ def decode_height(record: bytes) -> int:
 
 
 def encode_location(location: Location) -> bytes:
-    """Return a transaction's location as a record."""
+    """Returns a transaction's location as a record."""
     return _LOCATION.pack(*location)
 
 
 def decode_location(record: bytes) -> Location:
-    """Return the location of a record.
+    """Returns the location of a record.
 
     Raises:
         LedgerError: DATA_DAMAGED.
@@ -243,7 +243,7 @@ def decode_location(record: bytes) -> Location:
 
 
 def decode_update(key: bytes, record: bytes) -> UpdatePlace:
-    """Return the place of an update.
+    """Decodes the location of an update.
 
     Raises:
         LedgerError: DATA_DAMAGED.
@@ -257,26 +257,26 @@ def decode_update(key: bytes, record: bytes) -> UpdatePlace:
 
 
 def encode_block_updates(updates: Iterable[tuple[str, UpdatePlace]]) -> bytes:
-    """Return the updates of one block as a record."""
+    """Returns the updates of one block as a record."""
     return encode_list(
         _UPDATE.pack(version, *rest) + twin_id.encode() for twin_id, (version, _, *rest) in updates
     )
 
 
 def decode_block_updates(height: int, record: bytes) -> list[tuple[str, UpdatePlace]]:
-    """Return the updates of a block, each with its twin.
+    """Returns the updates of a block, each with its twin.
 
     Raises:
         LedgerError: DATA_DAMAGED.
     """
-    found = list[tuple[str, UpdatePlace]]()
+    updates = list[tuple[str, UpdatePlace]]()
     try:
         for item in decode_list(record):
             version, *rest = _UPDATE.unpack_from(item)
-            found.append((item[_UPDATE.size :].decode(), UpdatePlace(version, height, *rest)))
+            updates.append((item[_UPDATE.size :].decode(), UpdatePlace(version, height, *rest)))
     except (struct.error, UnicodeDecodeError) as error:
         raise damaged("The updates of a block are not readable", REBUILD_CHAIN) from error
-    return found
+    return updates
 
 
 def _unpacked(layout: struct.Struct, record: bytes) -> tuple[int, ...]:
@@ -287,12 +287,12 @@ def _unpacked(layout: struct.Struct, record: bytes) -> tuple[int, ...]:
 
 
 def page_key(key: PageKey) -> bytes:
-    """Return the key of a page. Heights come first, so that new pages lie together at the end."""
+    """Returns the key of a page. The height comes first, so new pages are adjacent, at the end."""
     return _NUMBERED.pack(b"n", key.height) + key.tree + b"\0" + key.prefix
 
 
 def read_page_key(key: bytes) -> PageKey | None:
-    """Return which page a key is of; None for other kinds of keys."""
+    """Decodes the key of a page. Returns None for other kinds of keys."""
     if not key.startswith(b"n") or len(key) <= _NUMBERED.size:
         return None
     _, height = _NUMBERED.unpack_from(key)
@@ -300,32 +300,32 @@ def read_page_key(key: bytes) -> PageKey | None:
     return PageKey(height, prefix, tree)
 
 
-def history_key(place: Place) -> bytes:
-    """Return the key of a complete subtree of the history tree."""
-    return _SUBTREE.pack(b"m", place.level, place.number)
+def history_key(subtree: Place) -> bytes:
+    """Returns the key of a complete subtree of the history tree."""
+    return _SUBTREE.pack(b"m", subtree.level, subtree.number)
 
 
 def stale_key(height: int) -> bytes:
-    """Return the key of the list of what a block made stale."""
+    """Returns the key of the list of records that a block made stale."""
     return _NUMBERED.pack(b"g", height)
 
 
 def replaced_key(key: bytes, height: int) -> bytes:
-    """Return the key of the value that a block replaced."""
+    """Returns the key of the value that a block replaced."""
     return _REPLACED + key + _NUMBERED.pack(b"\0", height)
 
 
 def replaced_range(prefix: bytes) -> tuple[bytes, bytes]:
-    """Return where the replaced values of all keys that begin with a prefix lie."""
+    """Returns the key range of the replaced values of all keys with a prefix."""
     start = _REPLACED + prefix
     return start, after_prefix(start)
 
 
 def is_replaced(key: bytes) -> bool:
-    """Whether a key is that of a replaced value."""
+    """Returns whether a key is that of a replaced value."""
     return key.startswith(_REPLACED)
 
 
 def split_replaced(key: bytes) -> tuple[bytes, int]:
-    """Return which key of the state had the replaced value, and until the block of which height."""
+    """Returns the state key of a replaced value, and the height of the block that replaced it."""
     return key[1:-_SUFFIX], int.from_bytes(key[1 - _SUFFIX :], "big")

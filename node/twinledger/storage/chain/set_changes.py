@@ -1,7 +1,7 @@
-"""The changes of the witness set that a chain holds, and who must have certified each.
+"""The changes of the witness set in a chain, and the witnesses that must certify each.
 
-The set before a block certifies the head that ends at it, also when the block changes the set. Only
-the head that ends at a block which opened an epoch is certified by the set after it.
+The set before a block certifies the head that ends at it, even if the block changes the set. The
+exception is a block that opens an epoch: its head is certified by the set after it.
 """
 
 from collections.abc import Iterator
@@ -46,24 +46,24 @@ class SetChange:
 
 
 def set_changes(chain: ChainReader) -> Iterator[SetChange]:
-    """Yield every change of the witness set since genesis, ascending.
+    """Yields every change of the witness set since genesis, ascending.
 
     Raises:
         LedgerError: DATA_DAMAGED.
     """
-    before: Consortium | None = None
+    previous: Consortium | None = None
     for key, leaf in chain.view.scan(consortium_key(1), after_prefix(_CONSORTIUMS)):
-        before = before or Consortium.decode(chain.consortium_at(0))
+        previous = previous or Consortium.decode(chain.consortium_at(0))
         after = Consortium.decode(leaf)
-        if after.set_number != before.set_number:
-            yield SetChange(decode_height(key[1:]), leaf, before, after)
-        before = after
+        if after.set_number != previous.set_number:
+            yield SetChange(decode_height(key[1:]), leaf, previous, after)
+        previous = after
 
 
 def check_certified(
     raw: bytes, consortium: Consortium, chain: ChainReader, chain_id: bytes
 ) -> Certificate:
-    """Check a certificate of a head that this chain holds; `consortium` is the one that certifies.
+    """Checks a certificate of one of this chain's heads against the certifying consortium.
 
     Raises:
         LedgerError: CERTIFICATE_INVALID, also for a head of another history; QUORUM_MISSING;

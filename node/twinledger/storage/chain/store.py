@@ -1,9 +1,9 @@
 """Blocks and agreed state on disk, derived from the log.
 
-Everything of a block goes into one write batch together with the applied height, so that the state
-never is of another height than it says (etcd v3.5 kept the two apart and diverged). Nothing here is
-synced: a power cut leaves an earlier height, whole, and the blocks after it are replayed from the
-log. Bodies of blocks are not copied; they stay in the log.
+All changes of a block go into one write batch together with the applied height, so the state is
+always at the height that it claims (etcd v3.5 wrote the two separately and diverged). Nothing here
+is synced: a power cut leaves a consistent earlier height, and the later blocks are replayed from
+the log. Block bodies are not copied; they stay in the log.
 
 Old states are pruned in order of height, each by the list of stale records that its block left. A
 block prunes at most two heights, so its work is bounded by the writes of two blocks. If the
@@ -50,23 +50,23 @@ from twinledger.storage.log.store import LogStore
 
 CACHE_BYTES: Final = 32 << 20
 KEPT_HEIGHTS: Final = 256
-"""Of how many heights before the newest the state can be proven, unless the operator says else."""
+"""The default number of heights before the newest whose state can be proven."""
 MAX_PRUNED: Final = 2
-"""Heights that one block prunes."""
+"""The most heights that one block prunes."""
 MAX_SNAPSHOTS: Final = 256
-"""Each keeps old values on the disk for as long as it is open."""
+"""The most open snapshots. Each keeps old values on disk while it is open."""
 
 
 class ChainSnapshot(ChainReader):
     """The chain and its state pinned at one height. Close it, or use it in a `with`."""
 
     def __init__(
-        self, snapshot: Snapshot, bodies: Bodies, pages: PageCache, places: BoundedSemaphore
+        self, snapshot: Snapshot, bodies: Bodies, pages: PageCache, slots: BoundedSemaphore
     ) -> None:
-        """Use ChainStore.snapshot."""
+        """Use `ChainStore.snapshot` instead."""
         super().__init__(snapshot, bodies, pages)
         self._snapshot = snapshot
-        self._places: BoundedSemaphore | None = places
+        self._slots: BoundedSemaphore | None = slots
         self._applied = super().applied_height
 
     @property
@@ -75,11 +75,11 @@ class ChainSnapshot(ChainReader):
         return self._applied
 
     def close(self) -> None:
-        """Let the height go. Closing twice is harmless."""
+        """Releases the snapshot. Closing twice is harmless."""
         self._snapshot.close()
-        places, self._places = self._places, None
-        if places is not None:
-            places.release()
+        slots, self._slots = self._slots, None
+        if slots is not None:
+            slots.release()
 
     def __enter__(self) -> Self:
         return self
@@ -94,10 +94,10 @@ class ChainSnapshot(ChainReader):
 
 
 class ChainStore(ChainReader):
-    """The chain of one node. One thread applies; any thread may read.
+    """The chain of one node. One thread applies blocks; any thread may read.
 
-    Reads here see the newest height, which may move between two of them: who needs several that
-    belong together takes a snapshot.
+    Reads see the newest height, which may advance between two of them. For several consistent
+    reads, take a snapshot.
     """
 
     def __init__(
@@ -107,34 +107,34 @@ class ChainStore(ChainReader):
         kept_heights: int,
         check_read: CheckRead | None = None,
     ) -> None:
-        """Use `create` and `open`; only an audit fills one that nobody checks against a log."""
+        """Use `create` and `open` instead. Only an audit fills a chain that has no log."""
         self._pages = PageCache()
         super().__init__(database, bodies, self._pages)
         self._database = database
         self._kept_heights = kept_heights
         self.check_read = check_read
         """Called at each read of a snapshot; None where reads are not limited."""
-        self._places = BoundedSemaphore(MAX_SNAPSHOTS)
+        self._slots = BoundedSemaphore(MAX_SNAPSHOTS)
         self._applied: int | None = None
         self._oldest = 0
         self._head = b""
 
     @classmethod
     def create(cls, path: Path) -> None:
-        """Make an empty chain.
+        """Creates an empty chain.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         Database(path, REBUILD_CHAIN, create=True, cache_bytes=CACHE_BYTES).close()
 
     @staticmethod
     def height_in(path: Path) -> int | None:
-        """Return the height that the chain in a folder says it is of; None where there is none.
+        """Returns the applied height of the chain in a folder, or None if it has none.
 
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         if not _exists(path):
             return None
@@ -154,16 +154,16 @@ class ChainStore(ChainReader):
         kept_heights: int = KEPT_HEIGHTS,
         check_read: CheckRead | None = None,
     ) -> Self:
-        """Open the chain and hold it against itself and against the log.
+        """Opens the chain, and checks it for consistency and against the log.
 
-        A chain whose whole folder was taken away is made anew, if the log still begins at 1: it
-        can be replayed. That is what an operator with a damaged chain is told to do.
+        If the whole folder is missing and the log still begins at 1, an empty chain is created, to
+        be replayed. That is why the operator of a damaged chain is advised to move it away.
 
-        `kept_heights` is of how many heights before the newest the state can be proven.
+        `kept_heights` is the number of heights before the newest whose state can be proven.
 
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         if log.oldest == 1 and not _exists(path):
             cls.create(path)
@@ -178,23 +178,23 @@ class ChainStore(ChainReader):
 
     @property
     def applied_height(self) -> int | None:
-        """The height of the newest block applied; None before genesis is."""
+        """The height of the newest applied block; None before genesis is applied."""
         return self._applied
 
     def resume(self) -> None:
-        """Go on upon a chain that was made of a snapshot. Only an audit does so without a log."""
+        """Continues a chain that was built from a snapshot. Only audits do so without a log."""
         height = self._applied = super().applied_height
         if height is not None:
             self._head = self.header(height).hash()
             self._oldest = self.trees.oldest_height
 
     def apply(self, execution: Execution, certified_height: int = sys.maxsize) -> None:
-        """Write everything of the next block, or nothing of it.
+        """Writes all changes of the next block atomically.
 
         The state at `certified_height` and all later ones are kept, however old they are.
 
         Raises:
-            StorageFailure: the disk refused; nothing can be written any more.
+            StorageFailure: the write failed; no further write is possible.
         """
         header = execution.header
         following = 0 if self._applied is None else self._applied + 1
@@ -217,41 +217,41 @@ class ChainStore(ChainReader):
             self._pages.keep(key, page)
 
     def prune_receipts(self, oldest: int) -> None:
-        """Delete the receipts of blocks before a height. By the thread that applies.
+        """Deletes the receipts of blocks before a height. Only for the thread that applies.
 
         Raises:
-            StorageFailure: the disk refused; nothing can be written any more.
+            StorageFailure: the write failed; no further write is possible.
         """
-        kept = range(self.receipts_from, oldest)
-        if kept:
-            changes: list[Change] = [(receipts_key(height), None) for height in kept]
+        pruned = range(self.receipts_from, oldest)
+        if pruned:
+            changes: list[Change] = [(receipts_key(height), None) for height in pruned]
             self._database.write([*changes, (RECEIPTS_FROM_KEY, encode_height(oldest))], sync=False)
 
     def reclaim(self) -> None:
-        """Give back the room of pruned receipts. Any thread.
+        """Frees the disk space of pruned receipts. Any thread may call it.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         self._database.reclaim(receipts_key(0), receipts_key(self.receipts_from))
 
     def snapshot(self) -> ChainSnapshot:
-        """Return a reader of the newest height, held fast until the caller closes it.
+        """Returns a reader that is pinned at the newest height until the caller closes it.
 
         Raises:
-            LedgerError: OVERLOADED, when too many are open.
+            LedgerError: OVERLOADED, if too many are open.
         """
-        if not self._places.acquire(blocking=False):
+        if not self._slots.acquire(blocking=False):
             raise LedgerError(Code.OVERLOADED, f"{MAX_SNAPSHOTS} reads are open")
         try:
             snapshot = self._database.snapshot(self.check_read)
-            return ChainSnapshot(snapshot, self._bodies, self._pages, self._places)
+            return ChainSnapshot(snapshot, self._bodies, self._pages, self._slots)
         except BaseException:
-            self._places.release()
+            self._slots.release()
             raise
 
     def close(self) -> None:
-        """Close the files. Closing twice is harmless."""
+        """Closes the files. Closing twice is harmless."""
         self._database.close()
 
     def _check(self, log: LogStore) -> None:
@@ -270,18 +270,18 @@ class ChainStore(ChainReader):
         self._check_trees(self._applied)
 
     def _check_head(self, height: int, log: LogStore) -> None:
-        """The newest header must hang on its parent, and both on this log."""
+        """Checks that the newest header follows its parent and matches the log."""
         header = self.header(height)
         parent = header_hash(self.header_bytes(height - 1)) if height else log.hash(Index(0))
         if header.height != height or header.parent_hash != parent:
-            told = f"The header at height {height} does not follow its parent"
-            raise damaged(told, REBUILD_CHAIN)
+            detail = f"The header at height {height} does not follow its parent"
+            raise damaged(detail, REBUILD_CHAIN)
         if header.term != log.term(Index(height)):
             raise damaged(f"The block at height {height} is not the log's", REBUILD_CHAIN)
         self._head = header.hash()
 
     def _check_trees(self, height: int) -> None:
-        """State and history tree are of the newest header; what is below is checked on reading."""
+        """Checks the tops of both trees against the newest header. Reads check the rest."""
         raw = self.header_bytes(height)
         if self.tree_page(PageKey(height, b"")).hash != self.header(height).state_root:
             raise damaged(f"The state tree is not that of height {height}", REBUILD_CHAIN)
@@ -309,30 +309,30 @@ def _tree_and_index_changes(chain: ChainReader, execution: Execution) -> Iterato
         if previous is not None and previous != value:
             stale.append(replaced_key(key, height))
             yield stale[-1], previous
-    if stale:  # always, but for genesis: every other block replaces the root's page
+    if stale:  # always, except for genesis: every other block replaces the root's page
         yield stale_key(height), encode_list(stale)
-    for place, found in append(chain.trees, height, execution.header_bytes).items():
-        yield history_key(place), found
+    for subtree, subtree_hash in append(chain.trees, height, execution.header_bytes).items():
+        yield history_key(subtree), subtree_hash
 
 
 def next_oldest(oldest: int, height: int, kept_heights: int, certified: int) -> int:
-    """Return the oldest height whose state can be proven after a block of this height.
+    """Returns the oldest height whose state can be proven after the block of this height.
 
-    What is proven is proven under a certified head, so the newest one's state stays, however far
+    Proofs need a certified head, so the state of the newest certified height is kept, however far
     certification lags behind.
     """
-    # What a block makes stale is listed by that block itself: its own list cannot be read yet.
+    # Keep at least one: this block's own list of stale records cannot be read yet.
     wanted = min(height - max(kept_heights, 1), certified)
     return max(oldest, min(oldest + MAX_PRUNED, wanted))
 
 
 def pruning_changes(view: View, oldest: int, reached: int) -> Iterator[Change]:
-    """Yield what lets heights go, from the oldest up to the one that shall be it."""
+    """Yields the deletions that raise the oldest provable height from `oldest` to `reached`."""
     for height in range(oldest + 1, reached + 1):
         record = view.get(stale_key(height))
         if record is None:
-            told = f"The list of what height {height} made stale is missing"
-            raise damaged(told, REBUILD_CHAIN)
+            detail = f"The list of what height {height} made stale is missing"
+            raise damaged(detail, REBUILD_CHAIN)
         for key in (*decode_list(record), stale_key(height)):
             yield key, None
     yield OLDEST_KEY, encode_height(reached)

@@ -1,4 +1,4 @@
-"""Reads of the Merkle trees as a view of the database shows them, and the pages kept in memory."""
+"""Reads of the Merkle trees through a view of the database, and the cache of their pages."""
 
 from itertools import islice
 from threading import Lock
@@ -25,54 +25,54 @@ from twinledger.storage.disk.database import View
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 
 UPPER_DIGITS: Final = 3
-"""The pages of so many digits or fewer are the upper ones: 4369 of them in a large tree."""
+"""Pages with at most this many digits are upper pages. A large tree has 4369 of them."""
 MAX_PAGES: Final = 6144
-"""Kept in memory of upper pages, and again of lower ones: some 3 KiB each at most."""
+"""The cache holds this many upper pages and as many lower ones, each at most about 3 KiB."""
 _LAST_HEIGHT: Final = 2**64 - 1
 
 
 class PageCache:
-    """Pages of the trees, the latest written or read. Any thread may use it.
+    """The most recently written or read pages of the trees. Any thread may use it.
 
-    A page never changes under its key, so one cache serves every view of the database. The upper
-    pages of the state tree, which all blocks share, have room of their own: else many changes far
-    apart in a large tree would crowd them out, or changes of many twins.
+    The page under a key never changes, so one cache serves every view of the database. The upper
+    pages of the state tree, which all blocks share, are cached separately. Otherwise many scattered
+    changes in a large tree, or changes of many twins, would evict them.
     """
 
     def __init__(self, max_pages: int = MAX_PAGES) -> None:
-        """`max_pages` is how many are kept, of the upper and of the lower ones."""
+        """`max_pages` is the limit for upper pages, and again for lower ones."""
         self._upper: dict[PageKey, Page] = {}
         self._lower: dict[PageKey, Page] = {}
         self._max_pages = max_pages
         self._lock = Lock()
 
     def get(self, key: PageKey) -> Page | None:
-        """Return a page that is kept."""
-        return self._beside(key).get(key)
+        """Returns a cached page, or None."""
+        return self._pages_for(key).get(key)
 
     def keep(self, key: PageKey, page: Page) -> None:
-        """Keep a page; the one kept first goes."""
-        pages = self._beside(key)
+        """Caches a page. If the cache is full, evicts the page that was cached first."""
+        pages = self._pages_for(key)
         with self._lock:
             if len(pages) >= self._max_pages:
                 pages.pop(next(iter(pages)))
             pages[key] = page
 
     def drop(self, key: PageKey) -> None:
-        """Let a page go that no later block will read."""
+        """Evicts a page that no later block will read."""
         with self._lock:
-            self._beside(key).pop(key, None)
+            self._pages_for(key).pop(key, None)
 
-    def _beside(self, key: PageKey) -> dict[PageKey, Page]:
+    def _pages_for(self, key: PageKey) -> dict[PageKey, Page]:
         is_upper = not key.tree and len(key.prefix) <= UPPER_DIGITS
         return self._upper if is_upper else self._lower
 
 
 class ChainTrees:
-    """All the trees. Implements the ledger's PageReader and HistoryReader.
+    """Read access to all trees. Implements the ledger's PageReader and HistoryReader.
 
-    Any method raises LedgerError DATA_DAMAGED for what is not there or does not read back, and
-    StorageFailure when the disk gives nothing.
+    Any method raises LedgerError DATA_DAMAGED for data that is missing or unreadable, and
+    StorageFailure if a read fails.
     """
 
     def __init__(self, view: View, cache: PageCache) -> None:
@@ -86,7 +86,7 @@ class ChainTrees:
         return decode_height(self._view.get(OLDEST_KEY) or b"")
 
     def tree_page(self, key: PageKey) -> Page:
-        """Return a page of the state tree or of a twin's."""
+        """Returns a page of the state tree or of a twin's."""
         page = self._cache.get(key)
         if page is None:
             page = self._stored_page(key)
@@ -96,30 +96,30 @@ class ChainTrees:
     def _stored_page(self, key: PageKey) -> Page:
         record = self._view.get(page_key(key))
         if record is None:
-            raise damaged(f"{_told(key)} is missing", REBUILD_CHAIN)
+            raise damaged(f"{_page_name(key)} is missing", REBUILD_CHAIN)
         try:
             return Page.decode(record)
         except LedgerError as error:
-            raise damaged(f"{_told(key)} is not readable", REBUILD_CHAIN) from error
+            raise damaged(f"{_page_name(key)} is not readable", REBUILD_CHAIN) from error
 
-    def history_hash(self, place: Place) -> bytes:
-        """Return the hash of a complete subtree of the history tree."""
-        record = self._view.get(history_key(place))
+    def history_hash(self, subtree: Place) -> bytes:
+        """Returns the hash of a complete subtree of the history tree."""
+        record = self._view.get(history_key(subtree))
         if record is None or len(record) != 32:  # noqa: PLR2004 - a hash
-            told = f"The history tree's hash {place.number} of level {place.level} is missing"
-            raise damaged(told, REBUILD_CHAIN)
+            detail = f"The history tree's hash {subtree.number} of level {subtree.level} is missing"
+            raise damaged(detail, REBUILD_CHAIN)
         return record
 
     def replaced_keys(self, height: int) -> tuple[bytes, ...]:
-        """Return the keys of the state whose values a block changed or removed, if still listed."""
+        """Returns the keys of the state whose values a block changed or removed, if still listed."""
         record = self._view.get(stale_key(height))
         stale = decode_list(record) if record is not None else ()
         return tuple([split_replaced(key)[0] for key in stale if is_replaced(key)])
 
     def value_at(self, key: bytes, height: int) -> bytes | None:
-        """Return the value that a key of the state had after a height that is kept.
+        """Returns the value that a key of the state had after a kept height.
 
-        Only of a key that was there: what a block created is not noted as replaced by it.
+        The key must have existed then: a block does not record the keys that it creates.
         """
         later = self._view.scan(replaced_key(key, height + 1), replaced_key(key, _LAST_HEIGHT))
         for _, value in islice(later, 1):
@@ -127,20 +127,20 @@ class ChainTrees:
         return self._view.get(STATE_PREFIX + key)
 
     def values_at(self, prefix: bytes, height: int) -> dict[bytes, bytes]:
-        """Return the values of all keys with a prefix that may have had one after a kept height.
+        """Returns the values after a kept height of all keys with a prefix that may have existed.
 
-        A key that a later block created is among them: only its value tells.
+        Keys that a later block created are included; only their values reveal that.
         """
-        found: dict[bytes, bytes] = {}
+        values: dict[bytes, bytes] = {}
         for record_key, value in self._view.scan(*replaced_range(prefix)):
             key, until = split_replaced(record_key)
             if until > height:
-                found.setdefault(key, value)
+                values.setdefault(key, value)
         start = STATE_PREFIX + prefix
         for record_key, value in self._view.scan(start, after_prefix(start)):
-            found.setdefault(record_key[len(STATE_PREFIX) :], value)
-        return found
+            values.setdefault(record_key[len(STATE_PREFIX) :], value)
+        return values
 
 
-def _told(key: PageKey) -> str:
+def _page_name(key: PageKey) -> str:
     return key.shown[0].upper() + key.shown[1:]

@@ -1,1 +1,7 @@
-"""The ``storage/disk`` package."""
+"""Disk access for all stores: LevelDB, small durable files, free space, and their errors.
+
+Nothing here knows what the bytes mean, or retries a failed write.
+
+Read in this order: ``failure`` (the errors), ``database`` (LevelDB), ``durable_file``,
+``two_slots`` (a file that survives a torn write) and ``room`` (free space and the reserve).
+"""

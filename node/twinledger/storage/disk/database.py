@@ -1,10 +1,10 @@
-"""LevelDB, opened and asked in the only way this project does: nothing else imports plyvel.
+"""The project's only access to LevelDB: nothing else imports plyvel.
 
-Three facts of LevelDB shape this file. Without paranoid_checks one flipped bit makes a hole in the
-middle of the data without an error. Opened with create_if_missing a store whose CURRENT is lost
-comes up empty. A write that fails may leave half a record in LevelDB's log, and the next write
-would follow it; so the first failure is the last write. Only a file that could not be opened, for
-there are too many, comes before anything is written.
+Three facts about LevelDB shape this file. Without paranoid_checks, one flipped bit silently leaves
+a hole in the middle of the data. With create_if_missing, a store that lost its CURRENT file opens
+empty. A failed write may leave half a record in LevelDB's log, and the next write would be appended
+after it; so no write is allowed after the first failure. The exception is too many open files,
+because that fails before anything is written.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -21,17 +21,17 @@ Changes = Iterable[tuple[bytes, bytes | None]]
 """Keys with their new values, in order; None deletes."""
 
 CheckRead = Callable[[int], None]
-"""Called at each read of a snapshot, with the bytes that a scan gave; raises to end the reading."""
+"""Called at each read of a snapshot with the bytes that a scan returned. Raises to abort."""
 
 _NO_MORE_FILES: Final = ("Too many open files",)
 _NO_ROOM: Final = ("No space left on device", "Disk quota exceeded")
 _MISSING: Final = ("No such file or directory", "does not exist")
 WRITE_BUFFER_BYTES: Final = 8 << 20
-"""Of each store. At most two buffers are replayed into files at start: see the disk reserve."""
+"""Per store. At most two buffers are replayed into files at start: see the disk reserve."""
 
 
 class View:
-    """Reads of one state of the database: the present one, or a snapshot's."""
+    """Read access to one state of the database: the current one, or a snapshot."""
 
     def __init__(self, source: Any, name: str, remedy: str) -> None:
         """`source` is a plyvel database or snapshot; `name` and `remedy` go into errors."""
@@ -40,39 +40,39 @@ class View:
         self._remedy = remedy
 
     def get(self, key: bytes) -> bytes | None:
-        """Return the value of a key.
+        """Returns the value of a key.
 
         Raises:
             LedgerError: DATA_DAMAGED.
-            StorageFailure: the disk does not give the value.
+            StorageFailure: the read failed.
         """
         try:
             value: bytes | None = self._source.get(key, verify_checksums=True)
         except plyvel.Error as error:
-            raise self._told(error, "read") from error
+            raise self._translated(error, "read") from error
         return value
 
     def scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the pairs of start <= key < stop in the order of their keys.
+        """Yields the pairs of start <= key < stop in the order of their keys.
 
         Raises:
             LedgerError: DATA_DAMAGED.
-            StorageFailure: the disk does not give the values.
+            StorageFailure: the read failed.
         """
         try:
             with self._source.iterator(start=start, stop=stop, verify_checksums=True) as pairs:
                 yield from pairs
         except plyvel.Error as error:
-            raise self._told(error, "read") from error
+            raise self._translated(error, "read") from error
 
     def last_key(self, start: bytes, stop: bytes) -> bytes | None:
-        """Return the greatest key of start <= key < stop.
+        """Returns the greatest key of start <= key < stop.
 
         Not by plyvel's reversed iterator: 1.5.1 leaves out a key equal to `start` that comes first.
 
         Raises:
             LedgerError: DATA_DAMAGED.
-            StorageFailure: the disk does not give the key.
+            StorageFailure: the read failed.
         """
         try:
             with self._source.raw_iterator(verify_checksums=True) as cursor:
@@ -83,36 +83,36 @@ class View:
                     cursor.seek_to_last()
                 key: bytes | None = cursor.key() if cursor.valid() else None
         except plyvel.Error as error:
-            raise self._told(error, "read") from error
+            raise self._translated(error, "read") from error
         return key if key is not None and key >= start else None
 
-    def _told(self, error: Exception, action: str) -> LedgerError | StorageFailure:
-        return _told(error, self._name, self._remedy, action)
+    def _translated(self, error: Exception, action: str) -> LedgerError | StorageFailure:
+        return _translated(error, self._name, self._remedy, action)
 
 
 class Snapshot(View):
-    """The database as it was at one moment. Holds files back until it is closed."""
+    """The database as it was at one moment. It keeps old files on disk until it is closed."""
 
     def __init__(self, source: Any, name: str, remedy: str, check_read: CheckRead | None) -> None:
-        """Use Database.snapshot."""
+        """Use `Database.snapshot` instead."""
         super().__init__(source, name, remedy)
         self._check_read = check_read
 
     def get(self, key: bytes) -> bytes | None:
-        """Return the value of a key, as View does, unless `check_read` raises."""
+        """Returns the value of a key, as View does, unless `check_read` raises."""
         if self._check_read is not None:
             self._check_read(0)
         return super().get(key)
 
     def scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Yield pairs, as View does, until `check_read` raises."""
+        """Yields pairs, as View does, until `check_read` raises."""
         for key, value in super().scan(start, stop):
             if self._check_read is not None:
                 self._check_read(len(key) + len(value))
             yield key, value
 
     def close(self) -> None:
-        """Let go. Closing twice is harmless."""
+        """Releases the snapshot. Closing twice is harmless."""
         self._source.close()
 
 
@@ -120,11 +120,11 @@ class Database(View):
     """One LevelDB. Any thread may read; one thread at a time may write."""
 
     def __init__(self, path: Path, remedy: str, *, create: bool = False, cache_bytes: int) -> None:
-        """Open the database in a folder, or make it if `create` and only then.
+        """Opens the database in a folder. Creates it if, and only if, `create` is set.
 
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         try:
             source = plyvel.DB(
@@ -137,7 +137,7 @@ class Database(View):
                 bloom_filter_bits=10,
             )
         except plyvel.Error as error:
-            raise _told(error, path.name, remedy, "open") from error
+            raise _translated(error, path.name, remedy, "open") from error
         super().__init__(source, path.name, remedy)
         self._path = path
         self._failure: StorageFailure | LedgerError | None = None
@@ -145,11 +145,11 @@ class Database(View):
         self._sync_names()
 
     def write(self, changes: Changes, *, sync: bool) -> None:
-        """Make all the changes or none. With `sync` they are on the disk when this returns.
+        """Writes all the changes or none. With `sync` they are durable when this returns.
 
         Raises:
             OutOfFiles: a file could not be opened; the same may be written again.
-            StorageFailure: the disk refused, now or at an earlier write.
+            StorageFailure: this write or an earlier one failed.
         """
         if self._failure is not None:
             raise self._failure
@@ -164,46 +164,46 @@ class Database(View):
             if sync:
                 self._sync_names()
         except plyvel.Error as error:
-            raise self._noted(self._told(error, "write to")) from error
+            raise self._remembered(self._translated(error, "write to")) from error
         except StorageFailure as failure:
-            raise self._noted(failure) from failure.__cause__
+            raise self._remembered(failure) from failure.__cause__
 
-    def _noted(self, failure: StorageFailure | LedgerError) -> StorageFailure | LedgerError:
-        """Return a failure; keep it if nothing may be written after it."""
+    def _remembered(self, failure: StorageFailure | LedgerError) -> StorageFailure | LedgerError:
+        """Returns a failure, and remembers it if it forbids further writes."""
         if not isinstance(failure, OutOfFiles):
             self._failure = failure
         return failure
 
     def reclaim(self, start: bytes, stop: bytes) -> None:
-        """Compact a range of keys, so that what was deleted in it gives its room back. Any thread.
+        """Compacts a range of keys to free the space of deleted records. Any thread may call it.
 
-        Nothing is given back that an open snapshot or iterator can still see.
+        Records that an open snapshot or iterator can still see are not freed.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         try:
             self._source.compact_range(start=start, stop=stop)
         except plyvel.Error as error:
-            raise self._told(error, "compact") from error
+            raise self._translated(error, "compact") from error
 
     def approximate_bytes(self, start: bytes, stop: bytes) -> int:
-        """Return about how much room a range of keys takes, at most a write buffer too much.
+        """Estimates the size of a range of keys on disk, at most one write buffer too high.
 
-        LevelDB does not count what is not in its tables yet.
+        LevelDB does not count data that is not in its tables yet.
         """
         return int(self._source.approximate_size(start, stop)) + WRITE_BUFFER_BYTES
 
     def snapshot(self, check_read: CheckRead | None = None) -> Snapshot:
-        """Return the present state, held fast until the caller closes it."""
+        """Returns the current state, pinned until the caller closes it."""
         return Snapshot(self._source.snapshot(), self._name, self._remedy, check_read)
 
     def close(self) -> None:
-        """Close the files. Closing twice is harmless."""
+        """Closes the files. Closing twice is harmless."""
         self._source.close()
 
     def _sync_names(self) -> None:
-        """Sync the folder when LevelDB has made or removed a file: it syncs only file contents."""
+        """Syncs the folder if LevelDB created or removed a file: it syncs only file contents."""
         try:
             changed_ns = self._path.stat().st_mtime_ns
             if changed_ns != self._directory_time_ns:
@@ -213,8 +213,10 @@ class Database(View):
             raise os_failure(f"sync the folder {self._name}", error) from error
 
 
-def _told(error: Exception, name: str, remedy: str, action: str) -> LedgerError | StorageFailure:
-    """Return what LevelDB's error means; LevelDB tells kinds apart only by their text."""
+def _translated(
+    error: Exception, name: str, remedy: str, action: str
+) -> LedgerError | StorageFailure:
+    """Translates LevelDB's error, whose kinds differ only in their text."""
     text = error.args[0].decode(errors="replace") if error.args else repr(error)
     if "already held by process" in text or "Resource temporarily unavailable" in text:
         return LedgerError(Code.DATA_IN_USE, f"Another process has the store '{name}' open")

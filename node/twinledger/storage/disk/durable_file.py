@@ -1,4 +1,4 @@
-"""Small files that are on the disk when the call returns, directory entry included."""
+"""Small files that are durable when the call returns, directory entry included."""
 
 from pathlib import Path
 
@@ -7,10 +7,10 @@ from twinledger.storage.disk.failure import os_failure
 
 
 def write_durably(path: Path, content: bytes) -> None:
-    """Replace the file's content as one step: after a power cut it is the old or the new one.
+    """Replaces a file's content atomically: after a power cut it is the old or the new one.
 
     Raises:
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     try:
         durable.replace(path, content, sole_writer=True)
@@ -19,12 +19,12 @@ def write_durably(path: Path, content: bytes) -> None:
 
 
 def share_file(path: Path, target: Path) -> None:
-    """Give a file that never changes a second name, which takes no room; a copy where none can be.
+    """Hard-links a file that never changes, or copies it where linking is impossible.
 
     The name is durable once its directory is synced.
 
     Raises:
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     try:
         target.hardlink_to(path)

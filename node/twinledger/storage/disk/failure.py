@@ -1,12 +1,11 @@
-"""The disk refused: one exception, which tells a full disk from a broken one.
+"""The errors of storage: a disk that fails, and data that is damaged.
 
-OutOfFiles is no fault of the disk: the process may open no more files. Then nothing was read or
-written, and the same may be tried again.
+StorageFailure means that the disk is full or broken. OutOfFiles is no fault of the disk: the
+process may open no more files. Then nothing was read or written, and the call may be repeated.
+DataDamaged means that data does not read back as it was written.
 
-Damage is not told here: what was written and does not read back is LedgerError DATA_DAMAGED.
-
-A failed write or sync is never tried again. The kernel may have dropped the pages and marked them
-clean, so that a second fsync succeeds over lost data (Rebello et al., ATC 2020): the node stops.
+A failed write or sync is never retried; the node stops. The kernel may have dropped the pages and
+marked them clean, so that a second fsync succeeds over lost data (Rebello et al., ATC 2020).
 """
 
 import errno
@@ -29,19 +28,19 @@ _NO_MORE_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE})
 
 
 class FailureExit(IntEnum):
-    """What the process exits with (sysexits.h)."""
+    """The process's exit code (sysexits.h)."""
 
     BROKEN = 74
     """EX_IOERR: the disk itself needs attention."""
     FULL = 75
-    """EX_TEMPFAIL: it works again when there is room, or when files may be opened."""
+    """EX_TEMPFAIL: the node works again once there is space, or files can be opened."""
 
 
 class StorageFailure(Exception):  # noqa: N818 - not an error of the caller's
-    """The disk did not take or did not give what it was asked for. The node must stop."""
+    """A read or write failed. The node must stop."""
 
     def __init__(self, sentence: str, *, full: bool) -> None:
-        """`full` tells that there is no room; otherwise the disk itself failed."""
+        """`full` means that there is no space left; otherwise the disk itself failed."""
         super().__init__(sentence)
         self.sentence = sentence
         self.full = full
@@ -53,19 +52,19 @@ class StorageFailure(Exception):  # noqa: N818 - not an error of the caller's
 
     @property
     def next_step(self) -> str:
-        """What the operator should do."""
+        """The advice to the operator."""
         if self.full:
             return "Make room on the disk that holds the data folder, then start the node again."
         return "Check the disk (dmesg, smartctl) before starting the node again."
 
     @property
     def exit_code(self) -> FailureExit:
-        """What the process exits with."""
+        """The process's exit code."""
         return FailureExit.FULL if self.full else FailureExit.BROKEN
 
 
 class OutOfFiles(StorageFailure):
-    """The process, or the whole machine, has as many files open as it may. Nothing was written."""
+    """The process or the machine has reached its limit of open files. Nothing was written."""
 
     def __init__(self, sentence: str) -> None:
         super().__init__(sentence, full=False)
@@ -77,7 +76,7 @@ class OutOfFiles(StorageFailure):
 
     @property
     def next_step(self) -> str:
-        """What the operator should do."""
+        """The advice to the operator."""
         return (
             "Raise the limit of open files (LimitNOFILE, ulimit -n), then start the node again. "
             "Nothing is wrong with the disk."
@@ -85,12 +84,12 @@ class OutOfFiles(StorageFailure):
 
     @property
     def exit_code(self) -> FailureExit:
-        """What the process exits with."""
+        """The process's exit code."""
         return FailureExit.FULL
 
 
 def os_failure(action: str, error: OSError) -> StorageFailure:
-    """Return the failure for an error of the operating system; `action` completes 'could not'."""
+    """Returns the failure for an error of the operating system; `action` completes 'could not'."""
     if error.errno in _NO_MORE_FILES:
         return OutOfFiles(f"Could not {action}: {error}.")
     return StorageFailure(f"Could not {action}: {error}.", full=error.errno in _FULL)
@@ -100,16 +99,16 @@ class DataDamaged(LedgerError):  # noqa: N818 - named as its code is
     """DATA_DAMAGED with its own next step: a damaged chain is rebuilt, a damaged log is not."""
 
     def __init__(self, detail: str, remedy: str) -> None:
-        """`detail` is what is damaged, `remedy` what the operator should do."""
+        """`detail` names the damage; `remedy` is the advice to the operator."""
         super().__init__(Code.DATA_DAMAGED, detail)
         self._remedy = remedy
 
     @property
     def next_step(self) -> str:
-        """What to do next, in sentences."""
+        """The advice to the operator."""
         return self._remedy
 
 
-def damaged(what: str, remedy: str = REPLACE_NODE) -> DataDamaged:
-    """Return the error that stops the node; `what` is a sentence without its full stop."""
-    return DataDamaged(what, remedy)
+def damaged(detail: str, remedy: str = REPLACE_NODE) -> DataDamaged:
+    """Returns the error that stops the node; `detail` is a sentence without its full stop."""
+    return DataDamaged(detail, remedy)

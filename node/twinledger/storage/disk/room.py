@@ -1,9 +1,9 @@
-"""How much room the disk has left, and the room kept back for the day it has none.
+"""Free disk space, and a reserve for the day the disk is full.
 
-LevelDB cannot be opened on a full disk: opening replays its log into new files. So a file of real
-blocks, the reserve, is made in advance, given up when the node starts on a full disk, and made
-again when there is room. While it is missing, its size does not count as free: else the node would
-take its own reserve for room and fill it.
+LevelDB cannot be opened on a full disk, because opening replays its log into new files. So a file
+of allocated blocks, the reserve, is created in advance. It is deleted when the node starts on a
+full disk, and created again when there is space. While it is missing, its size does not count as
+free; otherwise the node would fill the space of its own reserve.
 """
 
 import errno
@@ -17,19 +17,19 @@ from twinledger.files.durable import sync_directory
 from twinledger.storage.disk.failure import os_failure
 
 RESERVE_BYTES: Final = 64 << 20
-"""What opening both stores may need at worst: two write buffers each, and some."""
+"""The most that opening both stores may need: two write buffers each, and a margin."""
 MIN_FREE_BYTES: Final = 256 << 20
 
 FreeBytes = Callable[[Path], int]
 
 
 def free_bytes(path: Path) -> int:
-    """Return how much room the disk that holds a path has for this user."""
+    """Returns the free space, for this user, on the disk that holds a path."""
     return shutil.disk_usage(path).free
 
 
 class DiskRoom:
-    """The room on the disk that holds one folder."""
+    """The free space on the disk that holds one folder."""
 
     def __init__(
         self,
@@ -39,7 +39,7 @@ class DiskRoom:
         reserve_bytes: int = RESERVE_BYTES,
         free: FreeBytes = free_bytes,
     ) -> None:
-        """`free` tells how much room there is, and is replaced in tests."""
+        """`free` measures the free space. Tests replace it."""
         self._folder = folder
         self._reserve = folder / "reserve"
         self._reserve_bytes = reserve_bytes
@@ -48,45 +48,45 @@ class DiskRoom:
 
     @property
     def free_bytes(self) -> int:
-        """Room that may be used: what is free, less what the reserve still needs."""
+        """The usable space: the free bytes minus those that the reserve still needs."""
         return max(0, self._free(self._folder) - self.missing_bytes)
 
     @property
     def low(self) -> bool:
-        """Whether there is too little room to take new transactions."""
+        """Whether there is too little space to accept new transactions."""
         return self.free_bytes < self._min_free_bytes
 
     @property
     def nearly_full(self) -> bool:
-        """Whether there is too little room for snapshots, without which no old blocks can go."""
+        """Whether there is too little space for snapshots, which pruning depends on."""
         return self.free_bytes < self._min_free_bytes // 4
 
     @property
     def missing_bytes(self) -> int:
-        """How much of the reserve is not held now."""
+        """The bytes of the reserve that are not allocated now."""
         held = self._reserve.stat().st_size if self._reserve.exists() else 0
         return max(0, self._reserve_bytes - held)
 
     def prepare_opening(self) -> None:
-        """Give the reserve up if the stores could not be opened without it."""
+        """Deletes the reserve if the stores could not be opened otherwise."""
         if self._free(self._folder) < self._reserve_bytes:
             self._reserve.unlink(missing_ok=True)
 
     def refill(self) -> bool:
-        """Make the reserve if it is missing and there is room; return whether it is held.
+        """Recreates a missing reserve if there is space. Returns whether it is complete.
 
         Raises:
-            StorageFailure: the disk refused for another reason than being full.
+            StorageFailure: the disk failed for another reason than being full.
         """
         if self.missing_bytes and not self.low:
             self.make_reserve()
         return self.missing_bytes == 0
 
     def make_reserve(self) -> None:
-        """Take the room for the reserve, or none of it when the disk has too little.
+        """Allocates the whole reserve, or none of it if the disk has too little space.
 
         Raises:
-            StorageFailure: the disk refused for another reason than being full.
+            StorageFailure: the disk failed for another reason than being full.
         """
         try:
             with self._reserve.open("ab") as file:

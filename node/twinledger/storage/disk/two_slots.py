@@ -1,4 +1,4 @@
-"""A small file of two slots, 4096 bytes apart, written in turn: a torn write spoils only one.
+"""A small file of two slots, 4096 bytes apart, written in turn: a torn write corrupts only one.
 
 A slot, big endian:
 
@@ -25,7 +25,7 @@ class TwoSlots:
     """The open file."""
 
     def __init__(self, name: str, file: int, generation: int, content: bytes) -> None:
-        """Use `create` or `open`."""
+        """Use `create` or `open` instead."""
         self._name = name
         self._file = file
         self._generation = generation
@@ -33,20 +33,20 @@ class TwoSlots:
 
     @classmethod
     def create(cls, path: Path, content: bytes) -> None:
-        """Make the file, durably.
+        """Creates the file durably.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         write_durably(path, bytes(_SLOT_BYTES) + _slot(1, content).ljust(_SLOT_BYTES, b"\0"))
 
     @classmethod
     def open(cls, path: Path, content_bytes: int) -> Self:
-        """Open the file and read its newest whole slot.
+        """Opens the file and reads its newest intact slot.
 
         Raises:
             LedgerError: DATA_DAMAGED.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         try:
             file = os.open(path, os.O_RDWR)
@@ -56,22 +56,22 @@ class TwoSlots:
         except OSError as error:
             raise os_failure(f"read {path.name}", error) from error
         slots = [_read(raw[start:], content_bytes) for start in (0, _SLOT_BYTES)]
-        whole = [slot for slot in slots if slot is not None]
-        if not whole:
+        intact = [slot for slot in slots if slot is not None]
+        if not intact:
             os.close(file)
             raise damaged(f"Neither slot of the file {path.name} is whole")
-        return cls(path.name, file, *max(whole, key=lambda slot: slot[0]))
+        return cls(path.name, file, *max(intact, key=lambda slot: slot[0]))
 
     def write(self, content: bytes, *, sync: bool) -> None:
-        """Put a content in the place of the older one.
+        """Writes the content over the older slot.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         self._generation += 1
-        slot, place = _slot(self._generation, content), self._generation % 2 * _SLOT_BYTES
+        slot, offset = _slot(self._generation, content), self._generation % 2 * _SLOT_BYTES
         try:
-            os.pwrite(self._file, slot, place)
+            os.pwrite(self._file, slot, offset)
             if sync:
                 os.fdatasync(self._file)
         except OSError as error:
@@ -79,7 +79,7 @@ class TwoSlots:
         self.content = content
 
     def close(self) -> None:
-        """Close the file. Closing twice is harmless."""
+        """Closes the file. Closing twice is harmless."""
         if self._file >= 0:
             os.close(self._file)
             self._file = -1
@@ -91,7 +91,7 @@ def _slot(generation: int, content: bytes) -> bytes:
 
 
 def _read(raw: bytes, content_bytes: int) -> tuple[int, bytes] | None:
-    """Return a slot's generation and content, or None for one that is empty or torn."""
+    """Returns a slot's generation and content, or None for one that is empty or torn."""
     end = _GENERATION.size + content_bytes
     fields, digest = raw[:end], raw[end : end + _DIGEST_BYTES]
     if len(digest) != _DIGEST_BYTES or hashlib.sha256(fields).digest() != digest:

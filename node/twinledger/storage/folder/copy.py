@@ -1,8 +1,8 @@
-"""A working copy of a stopped node's folder, which may be opened without touching the folder.
+"""A working copy of a stopped node's folder, which can be opened without changing the original.
 
-LevelDB cannot be opened for reading alone: it replays its log into new files and writes a new
-manifest. It never changes a table, and the chunks of a snapshot never change either: these are
-linked and cost no room. All else is copied.
+LevelDB cannot be opened read-only: it replays its log into new files and writes a new manifest. But
+its tables never change, nor do the chunks of a snapshot, so these are hard-linked and take no
+space. Everything else is copied.
 """
 
 import fcntl
@@ -25,11 +25,11 @@ _LEFT_OUT: Final = frozenset({"lock", "LOCK", "reserve"})
 
 @contextmanager
 def held(folder: Path) -> Iterator[None]:
-    """Keep a node from starting in a folder meanwhile, without writing to it.
+    """Keeps a node from starting in a folder, without writing to the folder.
 
     Raises:
-        LedgerError: DATA_IN_USE, when one runs there; CONFIG_INVALID, when it is no data folder.
-        StorageFailure: the disk refused.
+        LedgerError: DATA_IN_USE, if a node runs there; CONFIG_INVALID, if it is no data folder.
+        StorageFailure: the disk failed or is full.
     """
     if not (folder / "log").is_dir():
         raise LedgerError(Code.CONFIG_INVALID, f"{folder} is no node's data folder")
@@ -52,40 +52,40 @@ def held(folder: Path) -> Iterator[None]:
 
 @contextmanager
 def work_folder(folder: Path, scratch: Path | None) -> Iterator[Path]:
-    """Make a folder to work in, in `scratch` or beside another folder, and remove it afterwards.
+    """Creates a temporary folder, in `scratch` or beside `folder`, and removes it afterwards.
 
     Raises:
-        LedgerError: CONFIG_INVALID, when `scratch` is no place to work in, or within the folder:
-            that is not to be changed, and a copy of it would hold itself.
-        StorageFailure: the disk refused.
+        LedgerError: CONFIG_INVALID, if `scratch` is unusable or lies within `folder`. That must not
+            be changed, and a copy of it would contain itself.
+        StorageFailure: the disk failed or is full.
     """
     parent = scratch or folder.parent
     refuse_within(folder, parent)
     try:
-        place = Path(tempfile.mkdtemp(prefix="twinledger-", dir=parent.resolve()))
+        temporary = Path(tempfile.mkdtemp(prefix="twinledger-", dir=parent.resolve()))
     except (FileNotFoundError, NotADirectoryError, PermissionError) as error:
-        told = f"nothing can be put into {parent}: {error.strerror}"
-        raise LedgerError(Code.CONFIG_INVALID, told) from error
+        detail = f"nothing can be put into {parent}: {error.strerror}"
+        raise LedgerError(Code.CONFIG_INVALID, detail) from error
     except OSError as error:
         raise os_failure("make a folder to work in", error) from error
     try:
-        yield place
+        yield temporary
     finally:
-        shutil.rmtree(place, ignore_errors=True)
+        shutil.rmtree(temporary, ignore_errors=True)
 
 
 @contextmanager
 def opened_copy(folder: Path, scratch: Path | None) -> Iterator[tuple[DataFolder, Stores]]:
-    """Open a working copy of a stopped node's folder; it is removed afterwards.
+    """Opens a working copy of a stopped node's folder; it is removed afterwards.
 
     Raises:
         LedgerError: DATA_IN_USE, CONFIG_INVALID, DATA_DAMAGED.
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     folder = folder.resolve()
-    with held(folder), work_folder(folder, scratch) as place:
-        copy_folder(folder, place / "data")
-        with DataFolder.open(place / "data", min_free_bytes=1, reserve_bytes=1) as copy:
+    with held(folder), work_folder(folder, scratch) as temporary:
+        copy_folder(folder, temporary / "data")
+        with DataFolder.open(temporary / "data", min_free_bytes=1, reserve_bytes=1) as copy:
             stores = copy.open_stores()
             try:
                 yield copy, stores
@@ -93,21 +93,21 @@ def opened_copy(folder: Path, scratch: Path | None) -> Iterator[tuple[DataFolder
                 stores.close()
 
 
-def refuse_within(folder: Path, place: Path) -> None:
-    """Refuse a place that is a folder or lies within it.
+def refuse_within(folder: Path, path: Path) -> None:
+    """Refuses a path that is `folder` or lies within it.
 
     Raises:
         LedgerError: CONFIG_INVALID.
     """
-    if folder.resolve() in (place.resolve(), *place.resolve().parents):
-        raise LedgerError(Code.CONFIG_INVALID, f"{place} lies within {folder}")
+    if folder.resolve() in (path.resolve(), *path.resolve().parents):
+        raise LedgerError(Code.CONFIG_INVALID, f"{path} lies within {folder}")
 
 
 def copy_folder(source: Path, target: Path) -> None:
-    """Make a working copy; the target does not exist yet.
+    """Creates a working copy. The target must not exist yet.
 
     Raises:
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     try:
         target.mkdir()

@@ -1,22 +1,22 @@
-"""The folder a node lives in.
+"""A node's data folder.
 
-    folder            what this is: format version, node id, chain id, checksum
-    boot              how often the node has started; peers refuse one that shows less
-    peers.json        what the other nodes have shown
-    shut-out          members that the operator shut out; there once somebody was
+    folder            its identity: format version, node id, chain id, checksum
+    boot              how often the node has started; peers refuse a lower number than before
+    peers.json        the progress that the other nodes have reported
+    shut-out          members that the operator shut out; absent until the first
     lock              held while a node runs
-    genesis.json      the chain's first bytes, as they were given
+    genesis.json      the genesis file, byte for byte
     last_exit.json    why the node stopped last time
-    reserve           room kept back for a full disk
-    log/, log.marker  the replicated log and its witness
+    reserve           space reserved for a full disk
+    log/, log.marker  the replicated log, and how far it must reach
     chain/            blocks and state, derived from the log
-    heads/            certificates, and what other witnesses were seen to sign
+    heads/            certificates, and the heads that other witnesses signed
     head.mark         the newest head this node signed, and its right to sign
-    snapshots/        states of the chain, whole, to bring other nodes on
-    chain.new/, installing  while a snapshot takes the place of log and chain
+    snapshots/        whole states of the chain, from which other nodes catch up
+    chain.new/, installing  only while a snapshot replaces log and chain
 
-It comes into being by `create` alone, never by starting a node: an empty folder in the place of a
-lost one must not come up as a fresh voter. The file `folder` is written last and makes it valid.
+Only `create` makes a folder, never the start of a node: an empty folder that replaces a lost one
+must not come up as a fresh voter. The file `folder` is written last and makes it valid.
 """
 
 import fcntl
@@ -74,21 +74,22 @@ class Stores:
     chain: ChainStore
     heads: HeadBook
     head_mark: HeadMark | None
-    """What this node signed last; None when it may not sign in this folder."""
+    """The head that this node signed last; None if it may not sign in this folder."""
 
     @property
     def committed(self) -> Index:
-        """The newest index that this node knows to be committed, as far as its log reaches.
+        """The newest index in this node's log that it knows to be committed.
 
-        The log's own mark of it is written with the next entries only. What was executed or signed
-        was committed, so whatever this node acknowledged to a client is below this.
+        The log's own commit index is written only with the next entries. But executed and signed
+        entries were committed too, so this covers everything that the node acknowledged to a
+        client.
         """
         signed = self.head_mark.mark.size - 1 if self.head_mark is not None else 0
-        known = max(self.log.commit, self.chain.applied_height or 0, signed)
-        return min(Index(known), self.log.last_index())
+        committed = max(self.log.commit, self.chain.applied_height or 0, signed)
+        return min(Index(committed), self.log.last_index())
 
     def close(self) -> None:
-        """Close all. Closing twice is harmless."""
+        """Closes all stores. Closing twice is harmless."""
         if self.head_mark is not None:
             self.head_mark.close()
         self.heads.close()
@@ -102,7 +103,7 @@ class DataFolder:
     def __init__(
         self, path: Path, record: FolderRecord, genesis: bytes, lock: int, disk: DiskRoom
     ) -> None:
-        """Use `create` and `open`."""
+        """Use `create` and `open` instead."""
         self.path = path
         self.node_id = record.node_id
         self.chain_id = record.chain_id
@@ -116,26 +117,26 @@ class DataFolder:
     def create(
         cls, path: Path, genesis: bytes, node_id: NodeId, *, reserve_bytes: int = RESERVE_BYTES
     ) -> None:
-        """Make a folder for a new node, durably. The path is absent or an empty directory.
+        """Durably creates a new node's folder. The path must be absent or an empty directory.
 
         Raises:
-            LedgerError: CONFIG_INVALID, when something is there already; GENESIS_NOT_SIGNED and
+            LedgerError: CONFIG_INVALID, if something is there already; GENESIS_NOT_SIGNED and
                 the other codes of a genesis file that is not complete.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
-        found = Genesis.parse(genesis)
-        found.require_signed()
+        parsed = Genesis.parse(genesis)
+        parsed.require_signed()
         _make_directory(path)
         try:
             write_durably(path / "genesis.json", genesis)
             write_durably(path / "boot", encode_boot(0))
             prepare_last_exit(path / "last_exit.json")
-            LogStore.create(path / "log", path / "log.marker", found.chain_id)
+            LogStore.create(path / "log", path / "log.marker", parsed.chain_id)
             ChainStore.create(path / "chain")
             HeadBook.create(path / "heads")
             HeadMark.create(path / "head.mark")
             DiskRoom(path, reserve_bytes=reserve_bytes).make_reserve()
-            write_durably(path / "folder", encode_folder(FolderRecord(node_id, found.chain_id)))
+            write_durably(path / "folder", encode_folder(FolderRecord(node_id, parsed.chain_id)))
         except BaseException:
             shutil.rmtree(path)
             raise
@@ -149,12 +150,12 @@ class DataFolder:
         reserve_bytes: int = RESERVE_BYTES,
         free: FreeBytes = free_bytes,
     ) -> Self:
-        """Lock the folder and check what it says of itself.
+        """Locks the folder and checks its identity and its genesis file.
 
         Raises:
-            LedgerError: CONFIG_INVALID, when there is no data folder; FORMAT_UNKNOWN, DATA_IN_USE,
+            LedgerError: CONFIG_INVALID, if there is no data folder; FORMAT_UNKNOWN, DATA_IN_USE,
                 DATA_DAMAGED.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         if not path.is_dir() or not any(path.iterdir()):
             detail = (
@@ -175,13 +176,13 @@ class DataFolder:
     def open_stores(
         self, *, kept_heights: int = KEPT_HEIGHTS, check_read: CheckRead | None = None
     ) -> Stores:
-        """Open and check the log, then what is derived from it, on a full disk too.
+        """Opens and checks the log, then the stores derived from it. Works on a full disk too.
 
-        `kept_heights` is of how many heights before the newest the state can be proven.
+        `kept_heights` is the number of heights before the newest whose state can be proven.
 
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         self.disk.prepare_opening()
         self.boot = _count_boot(self.path / "boot")
@@ -212,7 +213,7 @@ class DataFolder:
 
     @property
     def next_signer(self) -> NextSigner:
-        """The right of a new witness key to follow the old one."""
+        """The file that allows a new witness key to succeed the old one."""
         return NextSigner(self.path / "head.next")
 
     @property
@@ -221,7 +222,7 @@ class DataFolder:
         return SnapshotFolder(self.path / "snapshots", lambda: self.disk.nearly_full)
 
     def _rebuild_chain(self, log: LogStore) -> None:
-        """Make the chain of a snapshot: it is gone, or older than what the log can replay."""
+        """Rebuilds the chain from a snapshot, if it is missing or too old to replay the log on."""
         newest = self.snapshots.newest()
         if newest is None or newest.manifest.height < log.oldest - 1:
             raise damaged("The chain is gone, and the log no longer reaches back to its beginning")
@@ -229,41 +230,41 @@ class DataFolder:
         swap_chain(self.path)
 
     def _complete_book(self, heads: HeadBook, chain: ChainStore) -> None:
-        """Have the book know what a chain brought along that was made of a snapshot."""
+        """Adds to the book the changes of witnesses in a chain that came from a snapshot."""
         if chain.applied_height is None:
             return
         certificates = tuple[bytes, ...]()
         newest = self.snapshots.newest()
         if newest is not None:
-            with suppress(LedgerError):  # an audit tells; the others have them as well
+            with suppress(LedgerError):  # an audit reports it; other nodes have them too
                 certificates = read_certificates(newest.path)
         complete_book(heads, chain, self.chain_id, certificates)
 
     def _compact(self, log: LogStore, applied: int) -> None:
-        """Show consensus no more of the log than it needs: others take the snapshot."""
+        """Hides from consensus the entries that the newest snapshot replaces."""
         newest = self.snapshots.newest()
         if newest is not None:
             log.compact(first_seen(newest.manifest, applied), described(newest.manifest))
 
     def peer_memory(self) -> PeerMemory:
-        """Return what this node remembers of the others."""
+        """Returns this node's memory of the other nodes."""
         return PeerMemory.open(self.path / "peers.json")
 
     def write_last_exit(self, last_exit: LastExit) -> None:
-        """Record how this run ends.
+        """Records how this run ends.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         write_last_exit(self.path / "last_exit.json", last_exit)
 
     @staticmethod
     def last_exit(path: Path) -> LastExit | None:
-        """Return how the last run ended. Needs no lock: it is asked while the node is down."""
+        """Returns how the last run ended. Needs no lock: it is called while the node is down."""
         return read_last_exit(path / "last_exit.json")
 
     def close(self) -> None:
-        """Unlock. Closing twice is harmless."""
+        """Unlocks the folder. Closing twice is harmless."""
         if self._lock >= 0:
             os.close(self._lock)
             self._lock = -1
@@ -281,7 +282,7 @@ class DataFolder:
 
 
 def _make_directory(path: Path) -> None:
-    """Make the directory and all above it that are missing, with durable names."""
+    """Creates the directory and its missing parents durably."""
     missing = [folder for folder in (path, *path.parents) if not folder.exists()]
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -291,16 +292,16 @@ def _make_directory(path: Path) -> None:
     except OSError as error:
         raise os_failure(f"make the folder {path}", error) from error
     if occupied:
-        said = f"{path} is not empty"
-        if _was_begun(path):
-            said += "; an interrupted command left it: delete it and try again"
-        raise LedgerError(Code.CONFIG_INVALID, said)
+        detail = f"{path} is not empty"
+        if _is_half_created(path):
+            detail += "; an interrupted command left it: delete it and try again"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
 
 
-def _was_begun(path: Path) -> bool:
-    """Whether a folder was left half made. Only that may ever be told to be deleted.
+def _is_half_created(path: Path) -> bool:
+    """Returns whether a folder is half created. Only then may an error advise deleting it.
 
-    What was opened once may hold a node's right to sign, however damaged it is.
+    A folder that was ever opened may hold a node's right to sign, however damaged it is.
     """
     boot = path / "boot"
     return (
@@ -335,10 +336,10 @@ def _lock(path: Path) -> int:
 def _read_genesis(path: Path, expected: bytes) -> bytes:
     genesis = _read(path)
     try:
-        found = chain_id(genesis)
+        actual = chain_id(genesis)
     except LedgerError as error:
         raise damaged(f"The data folder's genesis.json: {error.detail}") from error
-    if found != expected:
+    if actual != expected:
         raise damaged("The data folder's genesis.json is not the one of its chain")
     return genesis
 

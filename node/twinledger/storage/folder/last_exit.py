@@ -1,7 +1,7 @@
-"""Why the node stopped last time, kept where `node status` finds it when the node is down.
+"""The reason why the node last stopped, which `node status` reads while the node is down.
 
-The file is written in place, in blocks it already owns: a node that stops because the disk is full
-can still say so. It is advice, not state: a torn one reads as absent.
+The file is overwritten in blocks that it already owns, so a node that stops because the disk is
+full can still record that. It is only advice: a torn file counts as absent.
 """
 
 import json
@@ -15,7 +15,7 @@ from twinledger.storage.disk.failure import os_failure
 
 _FILE_BYTES: Final = 8192
 _TEXT_CHARACTERS: Final = 400
-"""Of each text field: three of them, escaped at their worst, stay within the file."""
+"""Per text field: three fields fit into the file even with worst-case escaping."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +23,7 @@ class LastExit:
     """How one run of the node ended."""
 
     code: str
-    """STOPPED for a wanted stop, else the code of the error."""
+    """STOPPED for a requested stop, otherwise the code of the error."""
     sentence: str
     next_step: str
     exit_code: int
@@ -31,7 +31,7 @@ class LastExit:
     """Microseconds since 1970."""
 
     def shortened(self) -> Self:
-        """Return the same with texts that fit the file for certain."""
+        """Returns a copy whose texts are certain to fit into the file."""
         return type(self)(
             self.code[:_TEXT_CHARACTERS],
             self.sentence[:_TEXT_CHARACTERS],
@@ -42,19 +42,19 @@ class LastExit:
 
 
 def prepare_last_exit(path: Path) -> None:
-    """Allocate the file while there is room.
+    """Allocates the file while there is space.
 
     Raises:
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     write_durably(path, b"\n".rjust(_FILE_BYTES))
 
 
 def write_last_exit(path: Path, last_exit: LastExit) -> None:
-    """Record how this run ends, without asking the disk for new room.
+    """Records how this run ends, without allocating disk space.
 
     Raises:
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     text = json.dumps(asdict(last_exit.shortened()), indent=2, ensure_ascii=False)
     try:
@@ -67,7 +67,7 @@ def write_last_exit(path: Path, last_exit: LastExit) -> None:
 
 
 def read_last_exit(path: Path) -> LastExit | None:
-    """Return how the last run ended; None when there was none or its record was torn."""
+    """Returns how the last run ended; None when there was none or its record was torn."""
     try:
         fields = json.loads(path.read_bytes())
         return LastExit(**{name: fields[name] for name in LastExit.__slots__})

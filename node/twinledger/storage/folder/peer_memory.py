@@ -1,14 +1,14 @@
-"""What this node remembers of the others: how often each has started, and what each must have.
+"""This node's memory of the other nodes: how often each has started, and what each must hold.
 
-A node's own disk cannot tell that the whole folder was put back from yesterday, or wiped and made
-again: everything on it agrees with everything else. The others can. They remember the highest boot
-number each node has greeted with, the highest committed height it acknowledged to a leader, and the
-newest head it signed. A node that shows less has lost what it acknowledged: it might vote a second
-time in a term, miss what its acknowledgement helped to commit, or sign a second history. It is
-refused.
+A node cannot detect that its whole folder was restored from yesterday, or wiped and created again,
+because everything in it is consistent. The other nodes can. They remember the highest boot number
+that each node sent in a greeting, the highest committed height that it acknowledged to a leader,
+and the newest head that it signed. A node that reports less has lost acknowledged data and is
+refused: it might vote twice in a term, lack entries that its acknowledgement helped to commit, or
+sign a second history.
 
-What stays undetectable: a folder put back before any peer was greeted with a newer one, and a
-majority put back together.
+Two cases stay undetectable: a folder that is restored before any peer was greeted from a newer one,
+and a majority of the nodes restored together.
 """
 
 import json
@@ -25,14 +25,15 @@ from twinledger.storage.disk.failure import OutOfFiles
 
 _FORMAT: Final = 1
 OVERTAKEN_S: Final = 5.0
-"""A greeting may arrive so long after what its node said later, on another connection."""
+"""A greeting may arrive this long after later messages of its node on another connection."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """What a node has shown: its boot number, a committed height it acknowledged, and a head.
+    """A node's progress: its boot number, a committed height that it acknowledged, and a head.
 
-    `signed_size` is of the newest head that it signed, 0 for none, and None when it may not sign.
+    `signed_size` is the size of the newest head that it signed: 0 for none, None if it may not
+    sign.
     """
 
     boot: int
@@ -45,18 +46,18 @@ class Shown:
 class PeerMemory:
     """The memory of one node. Used by one thread."""
 
-    def __init__(self, path: Path, shown: dict[NodeId, Shown]) -> None:
-        """Use `open`."""
+    def __init__(self, path: Path, progress: dict[NodeId, Shown]) -> None:
+        """Use `open` instead."""
         self._path = path
-        self._shown = shown
-        self._saved = dict(shown)
+        self._progress = progress
+        self._saved = dict(progress)
         self._learned_s: dict[NodeId, float] = {}
 
     @classmethod
     def open(cls, path: Path) -> Self:
-        """Read the memory; a missing file is an empty one, and so is one that does not read.
+        """Reads the memory. A missing or unreadable file counts as empty.
 
-        It can only be stricter than no memory: losing it makes nothing unsafe that was safe.
+        The memory only adds checks, so losing it makes nothing unsafe that was safe without it.
         """
         try:
             content = json.loads(path.read_bytes())
@@ -66,76 +67,82 @@ class PeerMemory:
         except (OSError, ValueError, KeyError, TypeError, AttributeError):
             return cls(path, {})
 
-    def check(self, node: NodeId, shown: Shown) -> None:
-        """Hold a greeting against what is remembered, and remember it, durably if it is news.
+    def check(self, node: NodeId, progress: Shown) -> None:
+        """Compares a greeting with the remembered progress and remembers it, a new boot durably.
 
         Raises:
-            LedgerError: PEER_REGRESSED; CONNECTION_LOST while the greeting may only have been
-                overtaken. It is refused all the same, and the node dials again.
-            StorageFailure: the disk refused.
+            LedgerError: PEER_REGRESSED; CONNECTION_LOST if later messages may only have overtaken
+                the greeting. It is refused either way, and the node dials again.
+            StorageFailure: the disk failed or is full.
         """
-        known = self._shown.get(node, Shown(0, 0))
+        remembered = self._progress.get(node, Shown(0, 0))
         try:
-            _check_no_less(node, shown, known)
+            _check_no_less(node, progress, remembered)
         except LedgerError as error:
             recent = time.monotonic() - self._learned_s.get(node, -math.inf) < OVERTAKEN_S
-            if recent and shown.boot == known.boot:
+            if recent and progress.boot == remembered.boot:
                 raise LedgerError(Code.CONNECTION_LOST, f"a late greeting of {node}") from error
             raise
-        fresh = replace(shown, height=known.height)
-        if shown.signed_size is None:
-            fresh = replace(fresh, signed_size=known.signed_size, signed_root=known.signed_root)
-        if fresh != self._shown.get(node):
+        fresh = replace(progress, height=remembered.height)
+        if progress.signed_size is None:
+            fresh = replace(
+                fresh, signed_size=remembered.signed_size, signed_root=remembered.signed_root
+            )
+        if fresh != self._progress.get(node):
             self._learn(node, fresh)
-        if shown.boot > known.boot:
+        if progress.boot > remembered.boot:
             try:
                 self.save()
-            except OutOfFiles:  # it comes again, and is news then too
-                self._shown[node] = known
+            except OutOfFiles:  # the greeting is repeated, and must count as new then
+                self._progress[node] = remembered
                 raise
 
     def acknowledged(self, node: NodeId, height: int) -> None:
-        """Remember that a node acknowledged a height that is committed; saved by `save`."""
-        known = self._shown.get(node)
-        if known is not None and height > known.height:
-            self._learn(node, replace(known, height=height))
+        """Remembers that a node acknowledged a height that is committed; saved by `save`."""
+        remembered = self._progress.get(node)
+        if remembered is not None and height > remembered.height:
+            self._learn(node, replace(remembered, height=height))
 
-    def _learn(self, node: NodeId, shown: Shown) -> None:
-        self._shown[node], self._learned_s[node] = shown, time.monotonic()
+    def _learn(self, node: NodeId, progress: Shown) -> None:
+        self._progress[node], self._learned_s[node] = progress, time.monotonic()
 
     def save(self) -> None:
-        """Write what is news.
+        """Writes the memory if it has changed.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
-        if self._shown == self._saved:
+        if self._progress == self._saved:
             return
-        nodes = {node: asdict(shown) for node, shown in sorted(self._shown.items())}
+        nodes = {node: asdict(progress) for node, progress in sorted(self._progress.items())}
         content = json.dumps({"format": _FORMAT, "nodes": nodes}, indent=2) + "\n"
         write_durably(self._path, content.encode())
-        self._saved = dict(self._shown)
+        self._saved = dict(self._progress)
 
 
-def _check_no_less(node: NodeId, shown: Shown, known: Shown) -> None:
-    if shown.boot < known.boot:
-        raise LedgerError(
-            Code.PEER_REGRESSED, f"{node} shows boot {shown.boot}, it had shown {known.boot}"
-        )
-    if shown.height < known.height:
+def _check_no_less(node: NodeId, progress: Shown, remembered: Shown) -> None:
+    if progress.boot < remembered.boot:
         raise LedgerError(
             Code.PEER_REGRESSED,
-            f"{node} shows height {shown.height}, it had acknowledged {known.height}",
+            f"{node} shows boot {progress.boot}, it had shown {remembered.boot}",
         )
-    if shown.signed_size is None or known.signed_size is None:
+    if progress.height < remembered.height:
+        raise LedgerError(
+            Code.PEER_REGRESSED,
+            f"{node} shows height {progress.height}, it had acknowledged {remembered.height}",
+        )
+    if progress.signed_size is None or remembered.signed_size is None:
         return
-    if shown.signed_size < known.signed_size:
+    if progress.signed_size < remembered.signed_size:
         raise LedgerError(
             Code.PEER_REGRESSED,
-            f"{node} shows a signed head of size {shown.signed_size}, "
-            f"it had signed one of size {known.signed_size}",
+            f"{node} shows a signed head of size {progress.signed_size}, "
+            f"it had signed one of size {remembered.signed_size}",
         )
-    if shown.signed_size == known.signed_size and shown.signed_root != known.signed_root:
+    if (
+        progress.signed_size == remembered.signed_size
+        and progress.signed_root != remembered.signed_root
+    ):
         raise LedgerError(
-            Code.PEER_REGRESSED, f"{node} shows another signed head of size {shown.signed_size}"
+            Code.PEER_REGRESSED, f"{node} shows another signed head of size {progress.signed_size}"
         )

@@ -1,4 +1,4 @@
-"""The files `folder`, which makes a directory a node's data folder, and `boot`.
+"""The files `folder`, which marks a directory as a node's data folder, and `boot`.
 
 Five lines of ASCII, the last one the SHA-256 of those before it. A later format may add lines in
 between; the first two and the last keep their meaning for ever, so that an old program can tell an
@@ -30,14 +30,14 @@ _FIRST_LINE: Final = "twinledger data folder"
 
 @dataclass(frozen=True, slots=True)
 class FolderRecord:
-    """Whose folder it is, and of which chain."""
+    """The node and the chain that a folder belongs to."""
 
     node_id: NodeId
     chain_id: bytes
 
 
 def encode_folder(record: FolderRecord, version: int = FORMAT) -> bytes:
-    """Return the file's content."""
+    """Returns the file's content."""
     text = (
         f"{_FIRST_LINE}\nformat {version}\nnode {record.node_id}\nchain {record.chain_id.hex()}\n"
     ).encode()
@@ -45,10 +45,10 @@ def encode_folder(record: FolderRecord, version: int = FORMAT) -> bytes:
 
 
 def decode_folder(content: bytes) -> FolderRecord:
-    """Return what the file says.
+    """Decodes the file's content.
 
     Raises:
-        LedgerError: DATA_DAMAGED; FORMAT_UNKNOWN when it is whole but of another format.
+        LedgerError: DATA_DAMAGED; FORMAT_UNKNOWN if it is intact but has another format.
     """
     lines = _checked_lines("folder", content)
     if lines[:2] != [_FIRST_LINE, f"format {FORMAT}"]:
@@ -62,13 +62,13 @@ def decode_folder(content: bytes) -> FolderRecord:
 
 
 def encode_boot(boot: int) -> bytes:
-    """Return the content of the file `boot`."""
+    """Returns the content of the file `boot`."""
     text = f"boot {boot}\n".encode()
     return text + _last_line(text)
 
 
 def decode_boot(content: bytes) -> int:
-    """Return how often the node has started.
+    """Returns how often the node has started.
 
     Raises:
         LedgerError: DATA_DAMAGED.

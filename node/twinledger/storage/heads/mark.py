@@ -1,19 +1,19 @@
-"""The newest head this node ever signed: what it must never contradict, whatever happens to it.
+"""The newest head that this node ever signed, which it must never contradict.
 
-It is written and synced before a signature leaves. It is also the right to sign: a witness key
-signs only in the folder that has its mark. `node init` makes the mark together with the folder; it
-belongs to the first key that signs with it, until a key that was made for this folder follows
-(`NextSigner`), and nothing makes it again. A backup leaves it out, so
-a restored folder runs without signing, and so does one whose mark was deleted: what was signed
-after it was copied is not known in it.
+The mark is written and synced before a signature leaves the node. It is also the right to sign: a
+witness key signs only in the folder that has its mark. `node init` creates the mark together with
+the folder, and nothing creates it again. It belongs to the first key that signs with it, until a
+key that was generated for this folder succeeds it (`NextSigner`). A backup leaves the mark out, so
+a restored folder runs without signing. So does a folder whose mark was deleted. Such a folder
+cannot know what was signed after it was copied.
 
-The file is of two slots (`two_slots`); the content of one, big endian:
+The file has two slots (`two_slots`). The content of one, big endian:
 
-    32       the witness key, zeros while nothing was signed
-    u64      size of the newest head signed, 0 while nothing was
+    32       the witness key, zeros until something is signed
+    u64      size of the newest signed head, 0 until something is signed
     32       its root
-    u64      when it was signed last, seconds since 1970
-    u8 127   length of the log's origin, and the origin, filled up with zeros
+    u64      when it was last signed, in seconds since 1970
+    u8 127   length of the log's origin, and the origin, padded with zeros
 """
 
 import struct
@@ -34,7 +34,7 @@ _NO_KEY: Final = bytes(32)
 
 @dataclass(frozen=True, slots=True)
 class SignedMark:
-    """What was signed last, by which key and when; `size` is 0 while nothing was."""
+    """The head that was signed last, with key and time. `size` is 0 if nothing was signed."""
 
     key: bytes
     origin: str
@@ -44,13 +44,14 @@ class SignedMark:
 
     @property
     def head(self) -> Checkpoint | None:
-        """The head; None while nothing was signed."""
+        """The head, or None if nothing was signed."""
         return Checkpoint(self.origin, self.size, self.root) if self.size else None
 
     def allows(self, following: Self) -> bool:
-        """Whether another mark may follow: of this key and log, and of no smaller or other head.
+        """Returns whether a mark may follow: same key and log, and the same or a larger head.
 
-        Its time may be earlier: a clock that was ahead is set back, and no date convicts anybody.
+        Its time may be earlier: a clock that was ahead gets set back, and timestamps are never
+        evidence against a witness.
         """
         if not self.size:
             return following.size > 0
@@ -61,13 +62,13 @@ class SignedMark:
         )
 
     def encode(self) -> bytes:
-        """Return the content of a slot."""
+        """Returns the content of a slot."""
         origin = self.origin.encode("ascii")
         return _FIELDS.pack(self.key, self.size, self.root, self.timestamp_s, origin)
 
     @classmethod
     def decode(cls, content: bytes) -> Self:
-        """Read the content of a slot."""
+        """Reads the content of a slot."""
         key, size, root, timestamp_s, origin = _FIELDS.unpack(content)
         return cls(key, origin.decode("ascii"), size, root, timestamp_s)
 
@@ -79,26 +80,26 @@ class HeadMark:
     """The open file. One thread writes."""
 
     def __init__(self, slots: TwoSlots) -> None:
-        """Use `create` or `open`."""
+        """Use `create` or `open` instead."""
         self._slots = slots
         self.mark = SignedMark.decode(slots.content)
 
     @classmethod
     def create(cls, path: Path) -> None:
-        """Make the mark of a key that has signed nothing, durably. Only for a new key.
+        """Durably creates the mark of a key that has signed nothing. Only for a new key.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         TwoSlots.create(path, NOTHING_SIGNED.encode())
 
     @classmethod
     def open(cls, path: Path) -> Self | None:
-        """Open the mark; None where there is none: then nothing may be signed here.
+        """Opens the mark. Returns None if there is none: then nothing may be signed here.
 
         Raises:
             LedgerError: DATA_DAMAGED.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         if not path.exists():
             return None
@@ -108,54 +109,54 @@ class HeadMark:
             raise damaged(f"The file {path.name} names no log") from error
 
     def advance(self, mark: SignedMark) -> None:
-        """Let what is about to be signed be the newest, on the disk when this returns.
+        """Durably records the head that is about to be signed.
 
         Raises:
-            StorageFailure: the disk refused; then nothing may be signed.
+            StorageFailure: the write failed; then nothing may be signed.
         """
         invariant(self.mark.allows(mark), "a signed head is never contradicted")
         self._slots.write(mark.encode(), sync=True)
         self.mark = mark
 
     def hand_over(self, key: bytes) -> None:
-        """Let another key sign from here on, which must go on where the one before ended.
+        """Passes the mark to another key, which must continue where the previous key ended.
 
         Only for a key that was made for this folder and never signed: see `NextSigner`.
 
         Raises:
-            StorageFailure: the disk refused; then nothing may be signed.
+            StorageFailure: the write failed; then nothing may be signed.
         """
         self._slots.write(replace(self.mark, key=key).encode(), sync=True)
         self.mark = replace(self.mark, key=key)
 
     def close(self) -> None:
-        """Close the file. Closing twice is harmless."""
+        """Closes the file. Closing twice is harmless."""
         self._slots.close()
 
 
 @dataclass(frozen=True, slots=True)
 class NextSigner:
-    """The right of a new witness key to follow the old one in a folder, in a file of its own.
+    """A file that allows a new witness key to succeed the old one in this folder.
 
-    It is made together with the key and used once. So a folder that was put back from before has
-    none, and a key that signed somewhere else never signs there.
+    It is created together with the key and used once. So a folder that was restored from an earlier
+    copy has none, and a key that signed elsewhere never signs there.
     """
 
     path: Path
 
     def allow(self, key: bytes) -> None:
-        """Let this key, which has signed nothing, follow.
+        """Allows this key, which has signed nothing, to succeed the current one.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         write_durably(self.path, key.hex().encode())
 
     def take_over(self, mark: HeadMark, key: bytes) -> None:
-        """Hand the mark over to this key if it may follow; the right is gone then.
+        """Passes the mark to this key if it is the allowed successor, and deletes the file.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         if not self.path.exists() or self.path.read_bytes() != key.hex().encode():
             return

@@ -1,4 +1,4 @@
-"""How the book of heads looks in its LevelDB. Big endian; a key's first byte is its kind.
+"""The layout of the book of heads in LevelDB. Big endian; a key's first byte is its kind.
 
 c                        the newest certificate: a signed note
 e PUBLIC KEY             evidence against this key, for signing two histories: canonical bytes
@@ -35,17 +35,17 @@ _HEAD: Final = struct.Struct(">Q32sQ64s")
 
 
 def members_key(height: int) -> bytes:
-    """Return the key of the consortium after a height."""
+    """Returns the key of the consortium after a height."""
     return _NUMBERED.pack(MEMBERS_PREFIX, height)
 
 
 def change_key(size: int) -> bytes:
-    """Return the key of the certificate of a change of witnesses."""
+    """Returns the key of the certificate of a change of witnesses."""
     return _NUMBERED.pack(CHANGE_PREFIX, size)
 
 
 def number_of(key: bytes) -> int:
-    """Return the height or size in such a key."""
+    """Returns the height or size in such a key."""
     if len(key) != _NUMBERED.size:
         raise damaged("The book of heads has a key of a wrong length", MOVE_HEADS)
     number: int = _NUMBERED.unpack(key)[1]
@@ -53,14 +53,16 @@ def number_of(key: bytes) -> int:
 
 
 def encode_seen(head: SignedHead) -> bytes:
-    """Return the record of a seen head."""
-    made, checkpoint = head.cosignature, head.checkpoint
-    fields = _HEAD.pack(checkpoint.size, checkpoint.root, made.timestamp_s, made.signature)
-    return _text(made.name) + _text(checkpoint.origin) + fields
+    """Returns the record of a seen head."""
+    cosignature, checkpoint = head.cosignature, head.checkpoint
+    fields = _HEAD.pack(
+        checkpoint.size, checkpoint.root, cosignature.timestamp_s, cosignature.signature
+    )
+    return _text(cosignature.name) + _text(checkpoint.origin) + fields
 
 
 def decode_seen(record: bytes) -> SignedHead:
-    """Read the record of a seen head.
+    """Reads the record of a seen head.
 
     Raises:
         LedgerError: DATA_DAMAGED.
@@ -77,7 +79,7 @@ def decode_seen(record: bytes) -> SignedHead:
 
 
 def check_record(key: bytes, record: bytes) -> None:
-    """Read a record of any kind; whether it is true is for whoever verifies it.
+    """Checks that a record of any kind can be decoded. Signatures are not verified.
 
     Raises:
         LedgerError: DATA_DAMAGED, MALFORMED or PROOF_INVALID.
@@ -96,7 +98,7 @@ def check_record(key: bytes, record: bytes) -> None:
 
 
 def size_of(certificate: bytes) -> int:
-    """Return the size of a certificate's head; its signatures are not checked.
+    """Returns the size of a certificate's head; its signatures are not checked.
 
     Raises:
         LedgerError: MALFORMED.
@@ -105,9 +107,9 @@ def size_of(certificate: bytes) -> int:
 
 
 def _check_certificate(record: bytes, size: int | None) -> None:
-    found = size_of(record)
-    if size is not None and found != size:
-        raise damaged(f"The certificate of size {size} is of size {found}", MOVE_HEADS)
+    actual = size_of(record)
+    if size is not None and actual != size:
+        raise damaged(f"The certificate of size {size} is of size {actual}", MOVE_HEADS)
 
 
 def _text(text: str) -> bytes:

@@ -1,7 +1,7 @@
-"""Reads the log from some position on and finds every hole and every changed byte behind it.
+"""Reads the log from a position on and detects every missing entry and every changed byte.
 
-A checksum of each entry would not do: an entry that is whole but of another log, or one that is
-missing between two whole ones, shows only in the chain of hashes.
+A checksum per entry would not be enough. An intact entry from another log, or a missing entry
+between two intact ones, is revealed only by the chain of hashes.
 """
 
 from collections.abc import Iterable, Iterator
@@ -24,11 +24,11 @@ BEYOND_EVERY_INDEX: Final = 2**64 - 1
 
 
 def checked_entries(view: View, after: Position) -> Iterator[Entry]:
-    """Yield every entry behind a position, having checked it.
+    """Yields every entry after a position, checking each.
 
     Raises:
         LedgerError: DATA_DAMAGED, naming the first index that is wrong.
-        StorageFailure: the disk does not give the entries.
+        StorageFailure: the read failed.
     """
     configurations = list[Index]()
     records = view.scan(entry_key(after.index + 1), entry_key(BEYOND_EVERY_INDEX))
@@ -40,37 +40,37 @@ def checked_entries(view: View, after: Position) -> Iterator[Entry]:
 
 
 def followers(after: Position, entries: Iterable[Entry]) -> Iterator[Entry]:
-    """Yield entries, having checked that each follows the one before it.
+    """Yields the entries, checking that each follows its predecessor.
 
     Raises:
         LedgerError: DATA_DAMAGED, naming the first index that is wrong.
     """
-    before = after
+    previous = after
     for entry in entries:
-        if entry.index != before.index + 1:
-            raise damaged(f"The log has no entry at index {before.index + 1}")
-        if entry.term < before.term:
+        if entry.index != previous.index + 1:
+            raise damaged(f"The log has no entry at index {previous.index + 1}")
+        if entry.term < previous.term:
             raise damaged(f"The log's entry at index {entry.index} is of an earlier term")
-        expected = entry_hash(before.hash, entry.index, entry.term, entry.kind, entry.payload)
+        expected = entry_hash(previous.hash, entry.index, entry.term, entry.kind, entry.payload)
         if entry.hash != expected:
             raise damaged(f"The log's entry at index {entry.index} does not match its hash")
-        before = Position(entry.index, entry.term, entry.hash)
+        previous = Position(entry.index, entry.term, entry.hash)
         yield entry
 
 
-def _check_configurations(view: View, after: Index, found: list[Index]) -> None:
-    """Raise DATA_DAMAGED when the log's list of its configurations is not that of its entries."""
+def _check_configurations(view: View, after: Index, actual: list[Index]) -> None:
+    """Raises DATA_DAMAGED if the log's list of configurations does not match its entries."""
     keys = view.scan(configuration_key(after + 1), configuration_key(BEYOND_EVERY_INDEX))
     listed = [index_of(key) for key, _ in keys]
-    if listed != found:
-        wrong = min(set(listed) ^ set(found))
+    if listed != actual:
+        wrong = min(set(listed) ^ set(actual))
         raise damaged(f"The log's list of configurations is wrong about index {wrong}")
 
 
 def check_mark(mark: Mark, marked: Position, last: Position, state: LogState) -> None:
-    """Raise DATA_DAMAGED when the log is behind what its marker saw.
+    """Raises DATA_DAMAGED if the log is behind its marker.
 
-    `marked` is the log's own place at the marker's index, if it has one.
+    `marked` is the log's own position at the marker's index, if it has one.
     """
     hard_term = state.hard_state.term
     if last.index < mark.index:

@@ -1,13 +1,14 @@
-"""A witness beside the log: how far the log was when it last acknowledged anything.
+"""A file beside the log that records how far the log was when it last acknowledged anything.
 
-LevelDB opens without a word when its newest log file is gone or cut short. The marker lies outside
-of it and says what must be there. It is written after each sync of the log and never synced itself:
-an old marker asks for less than the log holds, which is harmless. Only before a truncation it is
-lowered and synced first; else a power cut could leave it asking for entries rightly removed.
+LevelDB opens without an error when its newest log file is missing or truncated. The marker lies
+outside LevelDB and states what must be there. It is written after each sync of the log and is not
+synced itself: an old marker demands less than the log holds, which is harmless. Only before a
+truncation is it lowered and synced first. Otherwise a power cut could leave it demanding entries
+that were rightly removed.
 
-The file is of two slots (`two_slots`); the content of one, big endian:
+The file has two slots (`two_slots`). The content of one, big endian:
 
-    u64      the log's sequence: how many synced writes it had seen
+    u64      the log's sequence: the number of its synced writes
     u64 u64  last index and its term
     32       rolling hash of the entry at the last index
     u64      term of the hard state
@@ -26,7 +27,7 @@ _FIELDS: Final = struct.Struct(">QQQ32sQ")
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """What the log must at least hold."""
+    """The minimum that the log must hold."""
 
     sequence: int
     index: Index
@@ -35,12 +36,12 @@ class Mark:
     hard_term: Term
 
     def encode(self) -> bytes:
-        """Return the content of a slot."""
+        """Returns the content of a slot."""
         return _FIELDS.pack(self.sequence, self.index, self.term, self.hash, self.hard_term)
 
     @classmethod
     def decode(cls, content: bytes) -> Self:
-        """Read the content of a slot."""
+        """Reads the content of a slot."""
         sequence, index, term, entry_hash, hard_term = _FIELDS.unpack(content)
         return cls(sequence, Index(index), Term(term), entry_hash, Term(hard_term))
 
@@ -49,38 +50,38 @@ class Marker:
     """The open marker file."""
 
     def __init__(self, slots: TwoSlots) -> None:
-        """Use `create` or `open`."""
+        """Use `create` or `open` instead."""
         self._slots = slots
         self.mark = Mark.decode(slots.content)
 
     @classmethod
     def create(cls, path: Path, mark: Mark) -> None:
-        """Make the file, durably.
+        """Creates the file durably.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         TwoSlots.create(path, mark.encode())
 
     @classmethod
     def open(cls, path: Path) -> Self:
-        """Open the file and read its newest whole slot.
+        """Opens the file and reads its newest intact slot.
 
         Raises:
             LedgerError: DATA_DAMAGED.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         return cls(TwoSlots.open(path, _FIELDS.size))
 
     def write(self, mark: Mark, *, sync: bool = False) -> None:
-        """Put a mark in the place of the older one.
+        """Writes a mark over the older slot.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         self._slots.write(mark.encode(), sync=sync)
         self.mark = mark
 
     def close(self) -> None:
-        """Close the file. Closing twice is harmless."""
+        """Closes the file. Closing twice is harmless."""
         self._slots.close()

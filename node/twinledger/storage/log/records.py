@@ -1,4 +1,4 @@
-"""How the log's records look in its LevelDB. Big endian; the first byte of a key tells the kind.
+"""The layout of the log's records in LevelDB. Big endian; a key's first byte is its kind.
 
     a            anchor: index u64, term u64, rolling hash 32 of the entry before the first kept one
     c index u64  empty: the entry at this index is a configuration
@@ -30,7 +30,7 @@ _CHECKSUM_BYTES: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """A place in the log: what must match for two logs to be equal up to here."""
+    """A position in the log. Two logs with the same position are equal up to it."""
 
     index: Index
     term: Term
@@ -39,16 +39,16 @@ class Position:
 
 @dataclass(frozen=True, slots=True)
 class LogState:
-    """What is written along with entries, as one record."""
+    """The record that is written together with entries."""
 
     sequence: int
-    """How many synced writes this log has seen."""
+    """The number of synced writes to this log."""
     hard_state: HardState
     commit: Index
     """May name entries that are not here yet."""
 
     def after(self, persist: Persist) -> "LogState":
-        """Return the state that this write leaves."""
+        """Returns the state after this write."""
         return LogState(
             self.sequence + persist.must_sync,
             persist.hard_state or self.hard_state,
@@ -57,22 +57,22 @@ class LogState:
 
 
 def entry_key(index: int) -> bytes:
-    """Return the key of the entry at an index."""
+    """Returns the key of the entry at an index."""
     return _INDEX.pack(b"e", index)
 
 
 def configuration_key(index: int) -> bytes:
-    """Return the key that tells that the entry at an index is a configuration."""
+    """Returns the key that marks the entry at an index as a configuration."""
     return _INDEX.pack(b"c", index)
 
 
 def index_of(key: bytes) -> Index:
-    """Return the index in an entry's or a configuration's key."""
+    """Returns the index in an entry's or a configuration's key."""
     return Index(_INDEX.unpack(key)[1])
 
 
 def entry_of(key: bytes, record: bytes) -> Entry:
-    """Return the entry of a key and its record, wherever they come from.
+    """Decodes an entry from a key and a record of any origin.
 
     Raises:
         LedgerError: DATA_DAMAGED.
@@ -83,12 +83,12 @@ def entry_of(key: bytes, record: bytes) -> Entry:
 
 
 def encode_entry(entry: Entry) -> bytes:
-    """Return an entry's record."""
+    """Returns an entry's record."""
     return _ENTRY.pack(entry.term, entry.kind, entry.hash) + entry.payload
 
 
 def decode_entry(index: Index, record: bytes) -> Entry:
-    """Return the entry of a record.
+    """Returns the entry of a record.
 
     Raises:
         LedgerError: DATA_DAMAGED.
@@ -101,39 +101,39 @@ def decode_entry(index: Index, record: bytes) -> Entry:
 
 
 def encode_position(position: Position) -> bytes:
-    """Return an anchor's record."""
-    return _sealed(_POSITION.pack(position.index, position.term, position.hash))
+    """Returns an anchor's record."""
+    return _with_checksum(_POSITION.pack(position.index, position.term, position.hash))
 
 
 def decode_position(record: bytes) -> Position:
-    """Return the anchor of a record.
+    """Returns the anchor of a record.
 
     Raises:
         LedgerError: DATA_DAMAGED.
     """
     try:
-        index, term, rolling_hash = _POSITION.unpack(_opened(record))
+        index, term, rolling_hash = _POSITION.unpack(_without_checksum(record))
     except (ValueError, struct.error) as error:
         raise damaged("The log's anchor is not readable") from error
     return Position(Index(index), Term(term), rolling_hash)
 
 
 def encode_state(state: LogState) -> bytes:
-    """Return a state's record."""
+    """Returns a state's record."""
     hard = state.hard_state
     vote = (hard.vote or "").encode()
     numbers = _STATE.pack(state.sequence, hard.term, state.commit, len(vote))
-    return _sealed(numbers + vote + hard.proof)
+    return _with_checksum(numbers + vote + hard.proof)
 
 
 def decode_state(record: bytes) -> LogState:
-    """Return the state of a record.
+    """Returns the state of a record.
 
     Raises:
         LedgerError: DATA_DAMAGED.
     """
     try:
-        content = _opened(record)
+        content = _without_checksum(record)
         sequence, term, commit, length = _STATE.unpack_from(content)
         vote = content[_STATE.size :][:length].decode()
         proof = content[_STATE.size + length :]
@@ -143,12 +143,12 @@ def decode_state(record: bytes) -> LogState:
     return LogState(sequence, hard_state, Index(commit))
 
 
-def _sealed(content: bytes) -> bytes:
+def _with_checksum(content: bytes) -> bytes:
     return content + hashlib.sha256(content).digest()[:_CHECKSUM_BYTES]
 
 
-def _opened(record: bytes) -> bytes:
+def _without_checksum(record: bytes) -> bytes:
     content = record[:-_CHECKSUM_BYTES]
-    if record != _sealed(content):
+    if record != _with_checksum(content):
         raise ValueError("the checksum is another")
     return content

@@ -43,7 +43,7 @@ from twinledger.storage.log.records import (
 
 _CACHE_BYTES: Final = 8 << 20
 RECENT_POSITIONS: Final = 4096
-"""How many of the newest terms and hashes are answered without asking LevelDB."""
+"""The number of newest terms and hashes that are cached in memory."""
 _EMPTY_STATE: Final = LogState(0, HardState(Term(0), None), Index(0))
 
 
@@ -53,7 +53,7 @@ class LogStore:
     def __init__(
         self, database: Database, marker: Marker, anchor: Position, state: LogState
     ) -> None:
-        """Use `create` and `open`."""
+        """Use `create` and `open` instead."""
         self._database = database
         self._marker = marker
         self._anchor = anchor
@@ -65,14 +65,14 @@ class LogStore:
         self._last = anchor
         self._recent: dict[int, Position] = {anchor.index: anchor}
         self._signed_size = 0
-        """Entries below it lie under a head that this node signed."""
+        """Entries below this index are covered by a head that this node signed."""
 
     @classmethod
     def create(cls, path: Path, marker_path: Path, genesis_hash: bytes) -> None:
-        """Make an empty log, durably.
+        """Creates an empty log durably.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         anchor = Position(Index(0), Term(0), genesis_hash)
         database = Database(path, REPLACE_NODE, create=True, cache_bytes=_CACHE_BYTES)
@@ -87,14 +87,14 @@ class LogStore:
 
     @classmethod
     def open(cls, path: Path, marker_path: Path, genesis_hash: bytes, *, executed: int = 0) -> Self:
-        """Open the log and check it from the last executed entry on.
+        """Opens the log and checks it from the last executed entry on.
 
-        What was executed has been checked and is not needed to go on, so a start costs only as much
-        as has happened since. An audit reads all.
+        Executed entries were checked before and are not needed to continue, so the cost of a start
+        depends only on the entries after them. An audit reads all.
 
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         marker = Marker.open(marker_path)
         try:
@@ -114,13 +114,13 @@ class LogStore:
 
     @classmethod
     def restart(cls, path: Path, marker_path: Path, genesis_hash: bytes, after: Position) -> None:
-        """Empty the log of a node that is not running: what follows a place comes next.
+        """Empties the log of a stopped node, so that its next entry follows `after`.
 
-        Term and vote stay. Doing it again after a crash does no harm.
+        Term and vote are kept. Repeating it after a crash is harmless.
 
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         marker = Marker.open(marker_path)
         try:
@@ -135,55 +135,55 @@ class LogStore:
         finally:
             marker.close()
 
-    # What the core asks: consensus.LogReader.
+    # For the consensus core: consensus.LogReader.
 
     def first_index(self) -> Index:
-        """Return the lowest index that consensus sees; last_index() + 1 when there is none.
+        """Returns the lowest index that consensus sees; last_index() + 1 if there is none.
 
-        Bodies of older blocks may be kept; whoever needs them from the start takes a snapshot.
+        Older bodies may still be on disk, but a follower that needs them gets a snapshot.
         """
         return Index(self._compacted.index + 1)
 
     def last_index(self) -> Index:
-        """Return the highest durable index."""
+        """Returns the highest durable index."""
         return self._last.index
 
     def term(self, index: Index) -> Term:
-        """Return the term at first_index() - 1 <= index <= last_index()."""
+        """Returns the term at first_index() - 1 <= index <= last_index()."""
         return self._position(index).term
 
     def hash(self, index: Index) -> bytes:
-        """Return the rolling hash, for the same range as `term`."""
+        """Returns the rolling hash, for the same range as `term`."""
         return self._position(index).hash
 
     def entries(self, low: Index, high: Index, max_bytes: int) -> tuple[Entry, ...]:
-        """Return entries of low <= index < high, in order: at least one, then up to max_bytes.
+        """Returns entries of low <= index < high, in order: at least one, then up to max_bytes.
 
         Raises:
             LedgerError: DATA_DAMAGED.
-            StorageFailure: the disk does not give them.
+            StorageFailure: the read failed.
         """
         invariant(self._anchor.index < low < high, "entries are asked for that are kept")
         invariant(high <= self._last.index + 1, "entries are asked for that are durable")
-        found = list[Entry]()
+        entries = list[Entry]()
         size = 0
         for key, record in self._database.scan(entry_key(low), entry_key(high)):
             entry = decode_entry(index_of(key), record)
             size += entry.size
-            if found and size > max_bytes:
-                return tuple(found)
-            if entry.index != low + len(found):
+            if entries and size > max_bytes:
+                return tuple(entries)
+            if entry.index != low + len(entries):
                 break
-            found.append(entry)
-        if len(found) != high - low:
-            raise damaged(f"The log has no entry at index {low + len(found)}")
-        return tuple(found)
+            entries.append(entry)
+        if len(entries) != high - low:
+            raise damaged(f"The log has no entry at index {low + len(entries)}")
+        return tuple(entries)
 
     def snapshot(self) -> Snapshot | None:
-        """Return what stands in for the entries before `first_index`, when there are any."""
+        """Returns the snapshot that replaces the entries before `first_index`, if any."""
         return self._snapshot
 
-    # What the driver asks.
+    # For the driver.
 
     @property
     def oldest(self) -> Index:
@@ -201,16 +201,16 @@ class LogStore:
         return self._state.commit
 
     def configuration_at(self, index: Index) -> Configuration | None:
-        """Return the newest configuration at or below an index; None when none was appended."""
+        """Returns the newest configuration at or below an index; None when none was appended."""
         key = self._database.last_key(configuration_key(0), configuration_key(index + 1))
         return None if key is None else Configuration.decode(self.entry(index_of(key)).payload)
 
     def entry(self, index: Index) -> Entry:
-        """Return one entry.
+        """Returns one entry.
 
         Raises:
             LedgerError: PRUNED, naming the oldest one that is kept; DATA_DAMAGED.
-            StorageFailure: the disk does not give it.
+            StorageFailure: the read failed.
         """
         if index <= self._anchor.index:
             raise LedgerError(Code.PRUNED, f"the oldest block it keeps is {self.oldest}")
@@ -221,18 +221,18 @@ class LogStore:
         return decode_entry(index, record)
 
     def bytes_after(self, index: int) -> int:
-        """Return about how much room the entries behind an index take on the disk."""
+        """Estimates the size on disk of the entries after an index."""
         return self._database.approximate_bytes(
             entry_key(index + 1), entry_key(self._last.index + 1)
         )
 
-    # What changes the log.
+    # Changes to the log.
 
     def note_signed(self, size: int) -> None:
-        """Take note that a head of this size was signed: nothing below it is ever truncated.
+        """Records that a head of this size was signed: no entry below it is ever truncated.
 
         Raises:
-            LedgerError: DATA_DAMAGED, when the log does not hold all that was signed.
+            LedgerError: DATA_DAMAGED, if the log lacks entries that were signed.
         """
         if size > self._last.index + 1:
             raise damaged(
@@ -242,27 +242,27 @@ class LogStore:
         self._signed_size = max(self._signed_size, size)
 
     def write(self, persist: Persist) -> None:
-        """Make one write of the core durable.
+        """Makes one write of the core durable.
 
         Raises:
-            StorageFailure: the disk refused; nothing can be written any more.
+            StorageFailure: the write failed; no further write is possible.
         """
         self._check_order(persist)
         state = self._state.after(persist)
         if state == self._state:
             return
         if persist.truncate_from is not None:
-            kept = self._position(Index(persist.truncate_from - 1))
-            self._marker.write(_mark(kept, self._state), sync=True)
+            last_kept = self._position(Index(persist.truncate_from - 1))
+            self._marker.write(_mark(last_kept, self._state), sync=True)
         self._database.write(self._changes(persist, state), sync=persist.must_sync)
-        self._note(persist, state)
+        self._publish(persist, state)
         if persist.must_sync:
             self._marker.write(_mark(self._last, state))
 
     def compact(self, first: Index, snapshot: Snapshot) -> None:
-        """Let consensus see nothing before an index; a snapshot stands in for it.
+        """Hides the entries before an index from consensus; a snapshot replaces them.
 
-        Nothing is deleted and nothing is written: whoever opens the log says it again.
+        Nothing is deleted or written, so it must be called again after the log is opened.
         """
         invariant(first - 1 <= snapshot.index, "a snapshot stands in for all that is compacted")
         if first > self.first_index():
@@ -270,10 +270,10 @@ class LogStore:
         self._snapshot = snapshot
 
     def prune(self, oldest: Index) -> None:
-        """Delete entries before an index that consensus no longer sees. Not synced.
+        """Deletes entries before an index that consensus no longer sees. Not synced.
 
         Raises:
-            StorageFailure: the disk refused; nothing can be written any more.
+            StorageFailure: the write failed; no further write is possible.
         """
         invariant(oldest <= self.first_index(), "only what is compacted is deleted")
         if oldest <= self.oldest:
@@ -287,15 +287,15 @@ class LogStore:
         self._anchor = anchor
 
     def reclaim(self) -> None:
-        """Give back the room of pruned entries. Any thread.
+        """Frees the disk space of pruned entries. Any thread may call it.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         self._database.reclaim(entry_key(0), entry_key(self.oldest))
 
     def close(self) -> None:
-        """Close the files. Closing twice is harmless."""
+        """Closes the files. Closing twice is harmless."""
         self._database.close()
         self._marker.close()
 
@@ -328,8 +328,8 @@ class LogStore:
         changes.append((STATE_KEY, encode_state(state)))
         return changes
 
-    def _note(self, persist: Persist, state: LogState) -> None:
-        """Let readers see what is on the disk now."""
+    def _publish(self, persist: Persist, state: LogState) -> None:
+        """Makes a finished write visible to readers."""
         if persist.truncate_from is not None:
             self._last = self._position(Index(persist.truncate_from - 1))
         for entry in persist.entries:
@@ -342,7 +342,7 @@ class LogStore:
         self._last = position
 
     def _position(self, index: Index) -> Position:
-        # Removed entries may still be remembered: only the range tells that they are gone.
+        # Removed entries may still be cached: only the range reveals that they are gone.
         invariant(self._anchor.index <= index <= self._last.index, "the place is one that is kept")
         position = self._recent.get(index)
         if position is not None:
@@ -355,7 +355,7 @@ class LogStore:
         return Position(entry.index, entry.term, entry.hash)
 
     def _check(self, executed: int) -> None:
-        """Read the log from the last executed entry on and hold it against its marker."""
+        """Reads the log from the last executed entry on and compares it with its marker."""
         mark = self._marker.mark
         marked = self._last = self._checked_before(min(executed, mark.index))
         for entry in checked_entries(self._database, self._last):
@@ -367,13 +367,13 @@ class LogStore:
         self._marker.write(_mark(self._last, self._state))
 
     def _checked_before(self, index: int) -> Position:
-        """Return the position before an entry, or the anchor if the log does not reach so far."""
-        before = Index(index - 1)
-        if before > self._anchor.index:
-            record = self._database.get(entry_key(before))
+        """Returns the position before an entry, or the anchor if the log lacks it."""
+        previous = Index(index - 1)
+        if previous > self._anchor.index:
+            record = self._database.get(entry_key(previous))
             if record is not None:
-                entry = decode_entry(before, record)
-                return Position(before, entry.term, entry.hash)
+                entry = decode_entry(previous, record)
+                return Position(previous, entry.term, entry.hash)
         return self._anchor
 
 
@@ -390,11 +390,11 @@ def _emptied(view: View, anchor: Position, state: LogState) -> Iterator[tuple[by
 
 
 def read_fixed_records(database: View, genesis_hash: bytes) -> tuple[Position, LogState]:
-    """Return the log's anchor and its state.
+    """Returns the log's anchor and its state.
 
     Raises:
         LedgerError: DATA_DAMAGED.
-        StorageFailure: the disk does not give them.
+        StorageFailure: the read failed.
     """
     anchor_record, state_record = database.get(ANCHOR_KEY), database.get(STATE_KEY)
     if anchor_record is None or state_record is None:

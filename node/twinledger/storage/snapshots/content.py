@@ -1,11 +1,11 @@
-"""What a snapshot carries of a chain: records as they stand in it, of five kinds, in their order.
+"""The content of a snapshot: five kinds of the chain's records, unchanged and in key order.
 
-All else in a chain follows from them and is made again by whoever installs it: the trees, the
-positions of transactions, the updates of each twin, and who points to a twin.
+The rest of a chain is derived from them and rebuilt at installation: the trees, the locations of
+transactions, the updates by twin, the indexes and the tallies.
 
-Consortiums, headers and updates are in the order of their blocks and never change. So all of their
-chunks but the last are the same in every later snapshot, which takes them over. Only the state and
-the receipts are written anew.
+Consortiums, headers and updates are in block order and never change. So all their chunks except the
+last are identical in every later snapshot, which reuses them. Only the state and the receipts are
+written again.
 """
 
 from bisect import bisect_left
@@ -35,14 +35,14 @@ RECEIPTS: Final = b"r"
 STATE: Final = b"s"
 UPDATES: Final = b"v"
 KINDS: Final = frozenset({CONSORTIUMS, HEADERS, RECEIPTS, STATE, UPDATES})
-_GROWING: Final = frozenset({CONSORTIUMS, HEADERS, UPDATES})
-"""Kinds whose records never change, and to which more are only added behind the last."""
-_TAKEN_OVER_BYTES: Final = 1024
-"""What it costs to take a chunk over: its hash in the manifest, and another name for its file."""
+_APPEND_ONLY: Final = frozenset({CONSORTIUMS, HEADERS, UPDATES})
+"""Kinds whose records never change and are only appended."""
+_REUSE_BYTES: Final = 1024
+"""The cost of reusing a chunk: its hash in the manifest, and a link to its file."""
 
 
 def _ranges(window: range) -> Iterator[tuple[bytes, bytes]]:
-    """Yield from which key to which a snapshot carries the records of each kind.
+    """Yields the key range that a snapshot carries of each kind.
 
     `window` is the blocks whose receipts it carries; it ends at the snapshot's height.
     """
@@ -54,17 +54,17 @@ def _ranges(window: range) -> Iterator[tuple[bytes, bytes]]:
 
 
 def renewed_bytes(manifest: Manifest) -> int:
-    """Return about how many bytes the next snapshot writes besides what is new."""
-    renewed = sum(bytes([kind]) not in _GROWING for kind in manifest.kinds)
-    return renewed * CHUNK_BYTES + len(manifest.kinds) * _TAKEN_OVER_BYTES
+    """Estimates the bytes that the next snapshot writes besides the new data."""
+    renewed = sum(bytes([kind]) not in _APPEND_ONLY for kind in manifest.kinds)
+    return renewed * CHUNK_BYTES + len(manifest.kinds) * _REUSE_BYTES
 
 
 def remembered(chain: ChainReader, height: int) -> range:
-    """Return the blocks up to a height whose transactions' ids must be remembered after it.
+    """Returns the blocks up to a height whose transaction ids must still be remembered after it.
 
-    A transaction expires at most `max_lifetime_us` after the time of its block, as that limit was
-    for this block: as its parent left it. A limit that is raised brings nothing back that others
-    have forgotten by then, and what it was lowered from holds for the blocks before.
+    A transaction expires at most `max_lifetime_us` after the time of its block, by the limit that
+    the block's parent left. So raising the limit does not bring back ids that other nodes have
+    forgotten, and lowering it leaves the higher limit in force for earlier blocks.
     """
     now_us = chain.header(height).time_us
     first = _first_since(chain, range(height), now_us - RANGES["max_lifetime_us"][1])
@@ -76,10 +76,10 @@ def remembered(chain: ChainReader, height: int) -> range:
     return range(first, height + 1)
 
 
-def _lifetimes(chain: ChainReader, before: int, height: int) -> Iterator[tuple[int, int]]:
-    """Yield up to which block each limit was in force, from the one that a block left on."""
-    lifetime_us = _lifetime_us(chain.consortium_at(before))
-    for key, leaf in chain.view.scan(consortium_key(before + 1), consortium_key(height)):
+def _lifetimes(chain: ChainReader, start: int, height: int) -> Iterator[tuple[int, int]]:
+    """Yields each lifetime limit after block `start`, with the last block that it applied to."""
+    lifetime_us = _lifetime_us(chain.consortium_at(start))
+    for key, leaf in chain.view.scan(consortium_key(start + 1), consortium_key(height)):
         following_us = _lifetime_us(leaf)
         if following_us != lifetime_us:
             yield decode_height(key[1:]), lifetime_us
@@ -92,49 +92,49 @@ def _lifetime_us(leaf: bytes) -> int:
 
 
 def _first_since(chain: ChainReader, blocks: range, since_us: int) -> int:
-    """Return the first of these blocks that is not older, or the one after them."""
-    return blocks.start + bisect_left(  # block times never fall
+    """Returns the first of these blocks that is not older than a time, or the one after them."""
+    return blocks.start + bisect_left(  # block times never decrease
         blocks, since_us, key=lambda height: chain.header(height).time_us
     )
 
 
 def take_snapshot(
-    folder: SnapshotFolder, chain: ChainReader, chain_id: bytes, place: Position
+    folder: SnapshotFolder, chain: ChainReader, chain_id: bytes, position: Position
 ) -> SnapshotFiles:
-    """Take a snapshot of a chain that is held fast at one height.
+    """Takes a snapshot of a chain that is pinned at one height.
 
     Args:
-        folder: Where it is kept.
-        chain: The chain, pinned.
-        chain_id: Its id.
-        place: Of the log entry of its newest block.
+        folder: The folder to store it in.
+        chain: The pinned chain.
+        chain_id: The chain's id.
+        position: The log position of its newest block.
 
     Raises:
         LedgerError: DISK_LOW.
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
-    height = place.index
+    height = position.index
     invariant(chain.applied_height == height, "a snapshot is of the height it says")
     manifest = Manifest(
         chain_id,
         height,
-        place.term,
-        place.hash,
+        position.term,
+        position.hash,
         chain.header(height).hash(),
         load_configuration(chain).encode(),
         b"",
         (),
     )
     earlier = _earlier(folder, chain)
-    making = folder.making()
+    writer = folder.making()
     for start, stop in _ranges(remembered(chain, height)):
-        following = making.take_over(earlier, start[:1]) if start[:1] in _GROWING else None
-        making.write(chain.view.scan(following or start, stop))
-    return making.finish(manifest)
+        following = writer.take_over(earlier, start[:1]) if start[:1] in _APPEND_ONLY else None
+        writer.write(chain.view.scan(following or start, stop))
+    return writer.finish(manifest)
 
 
 def _earlier(folder: SnapshotFolder, chain: ChainReader) -> SnapshotFiles | None:
-    """Return the newest snapshot, if it is of this chain's history."""
+    """Returns the newest snapshot, if it belongs to this chain's history."""
     newest = folder.newest()
     if newest is None or newest.manifest.height > (chain.applied_height or 0):
         return None

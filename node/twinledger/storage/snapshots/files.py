@@ -1,14 +1,14 @@
-"""Snapshots on the disk: a folder each, of a manifest and its chunks, whole or being gathered.
+"""Snapshots on disk: one folder each, with a manifest and its chunks.
 
-    snapshots/HEIGHT-ID/manifest, 00000000, 00000001, ...   whole, synced; a chunk that several
-                                                            snapshots have is one file
-    snapshots/HEIGHT-ID/certificates                        once its height is certified
-    snapshots/HEIGHT-ID/damaged                             once a chunk of it was found to be
-    snapshots/incoming/ID/...                               being fetched: what is there is right
-    snapshots/making/...                                    being taken: worth nothing after a crash
+    snapshots/HEIGHT-ID/manifest, 00000000, ...   complete and synced; a chunk that several
+                                                  snapshots share is one file
+    snapshots/HEIGHT-ID/certificates              once its height is certified
+    snapshots/HEIGHT-ID/damaged                   once a chunk of it proved damaged
+    snapshots/incoming/ID/...                     being fetched: the chunks present are verified
+    snapshots/making/...                          being taken: worthless after a crash
 
-They are served from here and not from LevelDB: whoever fetches one, however slowly, holds nothing
-back that LevelDB wants to delete.
+Snapshots are served from these files and not from LevelDB, so that a slow fetcher does not keep
+LevelDB from deleting anything.
 """
 
 import shutil
@@ -36,28 +36,28 @@ from twinledger.storage.snapshots.format import (
 from twinledger.storage.snapshots.set_certificates import read_certificates
 
 KEPT: Final = 2
-"""Whole snapshots: the newest, and the one before it, which somebody may still be fetching."""
+"""Complete snapshots to keep: the newest, and the previous one, which may still be fetched."""
 _MANIFEST: Final = "manifest"
 _DAMAGED: Final = "damaged"
 _DIGITS: Final = 8
 _BLOCK_BYTES: Final = 4096
-"""What the disk gives to a file at a time."""
+"""The unit in which the disk allocates space."""
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotFiles:
-    """One snapshot, whole or not."""
+    """One snapshot, complete or not."""
 
     path: Path
     manifest: Manifest
 
     @classmethod
     def open(cls, path: Path) -> "SnapshotFiles":
-        """Open a snapshot's folder.
+        """Opens a snapshot's folder.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         return cls(path, Manifest.decode(_read(path / _MANIFEST)))
 
@@ -67,11 +67,11 @@ class SnapshotFiles:
         return self.manifest.encode()
 
     def chunk(self, number: int) -> bytes:
-        """Return a chunk.
+        """Returns a chunk.
 
         Raises:
-            LedgerError: SNAPSHOT_INVALID, when it is not there or not what the manifest says.
-            StorageFailure: the disk refused.
+            LedgerError: SNAPSHOT_INVALID, if it is missing or does not match the manifest.
+            StorageFailure: the disk failed or is full.
         """
         chunk = _read(self.path / _name(number))
         if chunk_hash(chunk) != self.manifest.chunks[number]:
@@ -79,53 +79,53 @@ class SnapshotFiles:
         return chunk
 
     def pairs(self) -> Iterator[Pair]:
-        """Yield every record, in order, one chunk in memory at a time.
+        """Yields every record, in order, one chunk in memory at a time.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         return read_chunks(self.chunk(number) for number in range(len(self.manifest.chunks)))
 
     def served_chunk(self, number: int) -> bytes:
-        """Return a chunk to send it; one that is damaged is removed, and the snapshot marked.
+        """Returns a chunk for sending. A damaged chunk is removed, and the snapshot is marked.
 
-        The next snapshot, which is due at once then, writes it anew and does not take it over.
+        The next snapshot is then due at once, and writes the chunk again instead of reusing it.
 
         Raises:
             LedgerError: SNAPSHOT_GONE.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         try:
             return self.chunk(number)
         except LedgerError as error:
             (self.path / _name(number)).unlink(missing_ok=True)
-            with suppress(FileNotFoundError):  # all of it went while it was being sent
+            with suppress(FileNotFoundError):  # the whole snapshot was deleted meanwhile
                 (self.path / _DAMAGED).touch()
             raise LedgerError(Code.SNAPSHOT_GONE, error.detail) from error
 
     # While it is being fetched.
 
     def has(self, number: int) -> bool:
-        """Whether a chunk is there."""
+        """Returns whether a chunk is there."""
         return (self.path / _name(number)).exists()
 
     @property
     def missing(self) -> tuple[int, ...]:
-        """The chunks that are not there, ascending."""
+        """The numbers of the missing chunks, ascending."""
         return tuple([n for n in range(len(self.manifest.chunks)) if not self.has(n)])
 
     @property
     def size_bytes(self) -> int:
-        """What the chunks that are there take on the disk, or a little more."""
+        """The size on disk of the chunks that are present, or a little more."""
         return sum(path.stat().st_size + _BLOCK_BYTES for path in self.path.iterdir())
 
     def keep(self, number: int, chunk: bytes) -> None:
-        """Keep a chunk that came.
+        """Stores a fetched chunk.
 
         Raises:
-            LedgerError: SNAPSHOT_INVALID, when it is not what the manifest says.
-            StorageFailure: the disk refused.
+            LedgerError: SNAPSHOT_INVALID, if it does not match the manifest.
+            StorageFailure: the disk failed or is full.
         """
         if number >= len(self.manifest.chunks):
             raise snapshot_invalid(f"it has no chunk {number}")
@@ -134,24 +134,24 @@ class SnapshotFiles:
         write_durably(self.path / _name(number), chunk)
 
 
-class Making:
+class SnapshotWriter:
     """A snapshot that is being written."""
 
     def __init__(self, folder: "SnapshotFolder", path: Path) -> None:
-        """Use `SnapshotFolder.making`."""
+        """Use `SnapshotFolder.making` instead."""
         self._folder = folder
         self._path = path
         self._kinds = bytearray()
         self._hashes = list[bytes]()
 
     def take_over(self, earlier: SnapshotFiles | None, kind: bytes) -> bytes | None:
-        """Take all chunks of a kind but the last from an earlier snapshot.
+        """Reuses all chunks of a kind except the last from an earlier snapshot.
 
         Returns:
-            The key to go on from; None when nothing was taken over.
+            The key to continue from; None if nothing was reused.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         if earlier is None:
             return None
@@ -161,36 +161,36 @@ class Making:
             return None
         try:
             following, _ = next(decode_chunk(earlier.chunk(numbers[-1])))
-        except LedgerError:  # damaged, so all is written anew
+        except LedgerError:  # damaged, so all chunks are written again
             return None
         for number in numbers[:-1]:
             share_file(earlier.path / _name(number), self._next(kind, hashes[number]))
         return following
 
     def write(self, pairs: Iterable[Pair]) -> None:
-        """Write records in chunks of their own.
+        """Writes records in chunks of their own.
 
         Raises:
             LedgerError: DISK_LOW.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         for chunk in encode_chunks(pairs):
             self._folder.check_room()
             write_durably(self._next(kind_of(chunk), chunk_hash(chunk)), chunk)
 
     def finish(self, manifest: Manifest) -> SnapshotFiles:
-        """Make it a whole snapshot; the manifest still lacks the chunks.
+        """Completes the snapshot. Adds the chunks to `manifest`, which comes without them.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         manifest = replace(manifest, kinds=bytes(self._kinds), chunks=tuple(self._hashes))
         write_durably(self._path / _MANIFEST, manifest.encode())
         return self._folder.adopt(SnapshotFiles(self._path, manifest))
 
-    def _next(self, kind: bytes, found: bytes) -> Path:
+    def _next(self, kind: bytes, digest: bytes) -> Path:
         self._kinds += kind
-        self._hashes.append(found)
+        self._hashes.append(digest)
         return self._path / _name(len(self._hashes) - 1)
 
 
@@ -198,12 +198,12 @@ class SnapshotFolder:
     """The folder `snapshots` of a node."""
 
     def __init__(self, path: Path, is_full: Callable[[], bool] = lambda: False) -> None:
-        """The folder is made when it is needed; `is_full` tells whether the disk nearly is."""
+        """The folder is created on demand. `is_full` reports whether the disk is nearly full."""
         self._path = path
         self._is_full = is_full
 
     def check_room(self) -> None:
-        """Refuse to write more on a disk that is nearly full, or the node would soon stop.
+        """Refuses further writes on a nearly full disk, because they would soon stop the node.
 
         Raises:
             LedgerError: DISK_LOW.
@@ -212,21 +212,21 @@ class SnapshotFolder:
             raise LedgerError(Code.DISK_LOW, "there is no room for a snapshot")
 
     def newest(self) -> SnapshotFiles | None:
-        """Return the newest whole snapshot whose manifest is sound.
+        """Returns the newest complete snapshot with a valid manifest.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         for path in reversed(self.whole()):
-            with suppress(LedgerError):  # a spare one is no reason not to start; an audit tells
+            with suppress(LedgerError):  # a damaged one must not prevent a start; audits report it
                 return _opened(path)
         return None
 
     def check(self) -> Iterator[tuple[str, LedgerError]]:
-        """Read every whole snapshot; yield the names of those that are damaged, and how.
+        """Reads every complete snapshot, and yields the name and error of each damaged one.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         for path in self.whole():
             try:
@@ -237,11 +237,11 @@ class SnapshotFolder:
                 yield path.name, error
 
     def find(self, snapshot_id: bytes) -> SnapshotFiles:
-        """Return a whole snapshot.
+        """Returns the complete snapshot with an id.
 
         Raises:
             LedgerError: SNAPSHOT_GONE; SNAPSHOT_INVALID.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         for path in self.whole():
             if path.name.endswith(f"-{snapshot_id.hex()}"):
@@ -249,26 +249,26 @@ class SnapshotFolder:
         raise LedgerError(Code.SNAPSHOT_GONE, snapshot_id.hex())
 
     def is_damaged(self, manifest: Manifest) -> bool:
-        """Whether a chunk of a whole snapshot was found to be damaged."""
-        return (self._place(manifest) / _DAMAGED).exists()
+        """Returns whether a complete snapshot is marked as having a damaged chunk."""
+        return (self._path_of(manifest) / _DAMAGED).exists()
 
-    def making(self) -> Making:
-        """Begin to write a snapshot.
+    def making(self) -> SnapshotWriter:
+        """Begins to write a snapshot.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         self.drop_making()
         path = self._path / "making"
         _make(path)
-        return Making(self, path)
+        return SnapshotWriter(self, path)
 
     def copy(self, files: SnapshotFiles) -> SnapshotFiles:
-        """Return a copy of another folder's snapshot, which is to be adopted.
+        """Copies a snapshot from another folder. The caller then adopts the copy.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         copy = self.incoming(files.manifest_bytes)
         for number in copy.missing:
@@ -276,14 +276,14 @@ class SnapshotFolder:
         return copy
 
     def incoming(self, manifest_bytes: bytes) -> SnapshotFiles:
-        """Begin to fetch a snapshot, or go on with it.
+        """Begins or resumes fetching a snapshot.
 
-        Chunks that another snapshot here has, whole or fetched in part, are there at once. The rest
-        of what was fetched of others is dropped.
+        Chunks that another local snapshot has, complete or partly fetched, are reused at once. The
+        other partly fetched snapshots are then deleted.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
         path = self._path / "incoming" / manifest_id(manifest_bytes).hex()
         files = SnapshotFiles(path, Manifest.decode(manifest_bytes))
@@ -299,17 +299,17 @@ class SnapshotFolder:
         return files
 
     def begun(self, snapshot_id: bytes) -> SnapshotFiles | None:
-        """Return what was fetched of a snapshot before, if its manifest was."""
+        """Returns a partly fetched snapshot, or None if its manifest was not fetched."""
         path = self._path / "incoming" / snapshot_id.hex()
         return SnapshotFiles.open(path) if (path / _MANIFEST).exists() else None
 
     def adopt(self, snapshot: SnapshotFiles) -> SnapshotFiles:
-        """Take a whole snapshot among those to serve; let older and damaged ones go.
+        """Adds a complete snapshot to those that are served, and deletes old and damaged ones.
 
         Raises:
-            StorageFailure: the disk refused.
+            StorageFailure: the disk failed or is full.
         """
-        path = self._place(snapshot.manifest)
+        path = self._path_of(snapshot.manifest)
         try:
             if self.is_damaged(snapshot.manifest):
                 shutil.rmtree(path)
@@ -324,30 +324,30 @@ class SnapshotFolder:
             raise os_failure("keep a snapshot", error) from error
         return SnapshotFiles(path, snapshot.manifest)
 
-    def _place(self, manifest: Manifest) -> Path:
+    def _path_of(self, manifest: Manifest) -> Path:
         return self._path / f"{manifest.height:020d}-{manifest.id.hex()}"
 
     def drop_making(self) -> None:
-        """Give back the room of a snapshot that is not written to its end."""
+        """Deletes an unfinished snapshot that was being taken."""
         shutil.rmtree(self._path / "making", ignore_errors=True)
 
     def drop_incoming(self) -> None:
-        """Forget what was fetched: it was wrong, or is of no use any more."""
+        """Deletes all partly fetched snapshots: they were invalid, or are no longer needed."""
         shutil.rmtree(self._path / "incoming", ignore_errors=True)
 
     def whole(self) -> list[Path]:
-        """The folders of whole snapshots, heights ascending."""
+        """Returns the folders of the complete snapshots, heights ascending."""
         return sorted(path for path in self._path.glob("[0-9]*-*") if path.is_dir())
 
 
 def is_chunk(path: Path) -> bool:
-    """Whether a file of a node's folder is a chunk of a snapshot, which never changes."""
+    """Returns whether a file of a node's folder is a chunk of a snapshot, which never changes."""
     return "snapshots" in path.parts and path.name.isdecimal() and len(path.name) == _DIGITS
 
 
 def _share(source: SnapshotFiles, target: SnapshotFiles) -> None:
-    """Take the chunks over that both have, each held against its hash."""
-    numbers = {found: number for number, found in enumerate(source.manifest.chunks)}
+    """Reuses the chunks that both have, checking each against its hash."""
+    numbers = {digest: number for number, digest in enumerate(source.manifest.chunks)}
     for number, wanted in enumerate(target.manifest.chunks):
         if wanted in numbers and not target.has(number):
             with suppress(LedgerError):  # not fetched yet, or damaged
@@ -356,7 +356,7 @@ def _share(source: SnapshotFiles, target: SnapshotFiles) -> None:
 
 
 def _opened(path: Path) -> SnapshotFiles:
-    """A whole snapshot, which is the one its folder is named after."""
+    """Opens a complete snapshot and checks that it is the one its folder is named after."""
     files = SnapshotFiles.open(path)
     if not path.name.endswith(f"-{files.manifest.id.hex()}"):
         raise snapshot_invalid("its manifest is another")

@@ -1,4 +1,4 @@
-"""A snapshot's manifest and chunks, byte by byte as `docs/formats`, "Snapshot" says."""
+"""A snapshot's manifest and chunks as `docs/formats` defines them, and its form in consensus."""
 
 import struct
 from collections.abc import Iterable, Iterator
@@ -12,10 +12,10 @@ from twinledger.ledger.errors import Code, LedgerError
 
 FORMAT: Final = 1
 CHUNK_BYTES: Final = 1 << 20
-"""What a chunk holds at most; one record that is larger has a chunk of its own."""
+"""The most that a chunk holds. A larger record gets a chunk of its own."""
 MAX_CHUNKS: Final = 1 << 20
 TRAILING: Final = 1024
-"""Blocks before a snapshot that consensus still sends one by one, to who is a little behind."""
+"""Blocks before a snapshot that consensus still sends as entries, to a node slightly behind."""
 
 Pair = tuple[bytes, bytes]
 
@@ -25,7 +25,7 @@ _LENGTHS: Final = struct.Struct(">II")
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """What a snapshot is of, and what it is made of.
+    """The block that a snapshot belongs to, and the list of its chunks.
 
     Attributes:
         chain_id: The chain, 32 bytes.
@@ -33,8 +33,8 @@ class Manifest:
         term: The term of its log entry.
         entry_hash: The rolling hash of its log entry.
         header_hash: The hash of its header.
-        configuration: The nodes that order after it, in consensus' own encoding.
-        kinds: Of which kind the records of each chunk are, one byte each.
+        configuration: Raft's configuration after it, in consensus' own encoding.
+        kinds: The kind of each chunk's records, one byte each.
         chunks: The hash of each chunk.
     """
 
@@ -48,7 +48,7 @@ class Manifest:
     chunks: tuple[bytes, ...]
 
     def encode(self) -> bytes:
-        """The manifest's bytes."""
+        """Returns the manifest's bytes."""
         return encode(
             {
                 "format": FORMAT,
@@ -65,12 +65,12 @@ class Manifest:
 
     @property
     def id(self) -> bytes:
-        """What names the snapshot: equal for all who took it after the same block."""
+        """The snapshot's id. It is the same on all nodes that took it after the same block."""
         return manifest_id(self.encode())
 
     @classmethod
     def decode(cls, raw: bytes) -> "Manifest":
-        """Read a manifest.
+        """Reads a manifest.
 
         Raises:
             LedgerError: SNAPSHOT_INVALID.
@@ -91,9 +91,9 @@ class Manifest:
                 "kinds": bytes(kinds),
                 "chunks": bytes(chunks),
                 **rest,
-            } if not rest and _sound(height, term, kinds, chunks):
+            } if not rest and _is_valid(height, term, kinds, chunks):
                 hashes = (chain_id, entry_hash, header_hash)
-                if all(len(found) == _HASH_BYTES for found in hashes):
+                if all(len(digest) == _HASH_BYTES for digest in hashes):
                     split = tuple(
                         chunks[start : start + _HASH_BYTES]
                         for start in range(0, len(chunks), _HASH_BYTES)
@@ -104,7 +104,7 @@ class Manifest:
         raise snapshot_invalid("its manifest is not well-formed")
 
 
-def _sound(height: int, term: int, kinds: bytes, chunks: bytes) -> bool:
+def _is_valid(height: int, term: int, kinds: bytes, chunks: bytes) -> bool:
     in_order = bytes(sorted(kinds)) == kinds
     return (
         height > 0
@@ -116,22 +116,22 @@ def _sound(height: int, term: int, kinds: bytes, chunks: bytes) -> bool:
 
 
 def manifest_id(raw: bytes) -> bytes:
-    """The hash that names a snapshot."""
+    """Returns the hash that identifies a snapshot."""
     return domains.domain_hash(domains.SNAPSHOT, raw)
 
 
 def chunk_hash(chunk: bytes) -> bytes:
-    """The hash of a chunk, as the manifest has it."""
+    """Returns the hash of a chunk, as the manifest lists it."""
     return domains.domain_hash(domains.SNAPSHOT_CHUNK, chunk)
 
 
 def kind_of(chunk: bytes | bytearray) -> bytes:
-    """Return the kind of a chunk's records: the first byte of their keys."""
+    """Returns the kind of a chunk's records: the first byte of their keys."""
     return bytes(chunk[_LENGTHS.size : _LENGTHS.size + 1])
 
 
 def encode_chunks(pairs: Iterable[Pair]) -> Iterator[bytes]:
-    """Yield the chunks of records in the order of their keys; each has records of one kind."""
+    """Cuts records, given in key order, into chunks that each hold one kind."""
     chunk = bytearray()
     for key, value in pairs:
         size = _LENGTHS.size + len(key) + len(value)
@@ -144,54 +144,54 @@ def encode_chunks(pairs: Iterable[Pair]) -> Iterator[bytes]:
 
 
 def decode_chunk(chunk: bytes) -> Iterator[Pair]:
-    """Yield the records of a chunk.
+    """Yields the records of a chunk.
 
     Raises:
         LedgerError: SNAPSHOT_INVALID.
     """
-    at = 0
-    while at < len(chunk):
-        if at + _LENGTHS.size > len(chunk):
+    offset = 0
+    while offset < len(chunk):
+        if offset + _LENGTHS.size > len(chunk):
             raise snapshot_invalid("a chunk ends within a record")
-        key_size, value_size = _LENGTHS.unpack_from(chunk, at)
-        at += _LENGTHS.size
-        end = at + key_size + value_size
+        key_size, value_size = _LENGTHS.unpack_from(chunk, offset)
+        offset += _LENGTHS.size
+        end = offset + key_size + value_size
         if end > len(chunk):
             raise snapshot_invalid("a chunk ends within a record")
-        yield chunk[at : at + key_size], chunk[at + key_size : end]
-        at = end
+        yield chunk[offset : offset + key_size], chunk[offset + key_size : end]
+        offset = end
 
 
 def read_chunks(chunks: Iterable[bytes]) -> Iterator[Pair]:
-    """Yield the records of chunks that are cut as `encode_chunks` cuts them.
+    """Yields the records of chunks, checking that they are cut as `encode_chunks` cuts them.
 
-    Otherwise a node that was given other chunks could share none with the rest.
+    A node that accepted other cuts could share no chunks with the other nodes.
 
     Raises:
         LedgerError: SNAPSHOT_INVALID.
     """
-    before = b""
+    previous = b""
     for chunk in chunks:
         pairs = list(decode_chunk(chunk))
         first = sum(map(len, pairs[0])) + _LENGTHS.size if pairs else 0
         is_one_kind = all(key[:1] == kind_of(chunk) for key, _ in pairs)
-        begins_late = kind_of(before) == kind_of(chunk) and len(before) + first <= CHUNK_BYTES
+        begins_late = kind_of(previous) == kind_of(chunk) and len(previous) + first <= CHUNK_BYTES
         if not pairs or not is_one_kind or begins_late or len(chunk) > max(first, CHUNK_BYTES):
             raise snapshot_invalid("its records are cut into other chunks than they should be")
         yield from pairs
-        before = chunk
+        previous = chunk
 
 
-def snapshot_invalid(what: str) -> LedgerError:
-    """The error of a snapshot that is refused."""
-    return LedgerError(Code.SNAPSHOT_INVALID, what)
+def snapshot_invalid(detail: str) -> LedgerError:
+    """Returns the error that refuses a snapshot."""
+    return LedgerError(Code.SNAPSHOT_INVALID, detail)
 
 
 def described(manifest: Manifest) -> Snapshot:
-    """Return what consensus is told of a snapshot; its data is the snapshot's id.
+    """Returns the snapshot as consensus sees it. Its data is the snapshot's id.
 
     Raises:
-        BadConfiguration: the configuration is none.
+        BadConfiguration: the manifest's configuration cannot be decoded.
     """
     return Snapshot(
         Index(manifest.height),
@@ -203,7 +203,7 @@ def described(manifest: Manifest) -> Snapshot:
 
 
 def matches(snapshot: Snapshot, manifest: Manifest) -> bool:
-    """Whether a manifest is the one that was offered, and says the same of its place."""
+    """Returns whether a manifest is the offered one, with the same position in the log."""
     try:
         return described(manifest) == snapshot
     except BadConfiguration:
@@ -211,8 +211,8 @@ def matches(snapshot: Snapshot, manifest: Manifest) -> bool:
 
 
 def first_seen(manifest: Manifest, applied: int) -> Index:
-    """Return the first index that consensus is to see of a log with this snapshot.
+    """Returns the first index of the log that consensus should see, given this snapshot.
 
-    Never beyond what the chain has yet to execute.
+    It is never after the next entry that the chain has to execute.
     """
     return Index(max(0, min(manifest.height - TRAILING, applied)) + 1)

@@ -1,9 +1,9 @@
-"""Makes a chain of a snapshot, and believes nothing of it that does not follow from its head.
+"""Builds a chain from a snapshot, trusting only what follows from its head.
 
-The head is given: its header's hash stands in the manifest, and the caller holds that against a
-certified head or against what consensus offered. From it follow, by hash, all headers; from those
-the receipts and the state; from the twins' records in the state their properties and histories.
-What is left over is refused.
+The manifest has the hash of the head's header, and the caller checks that against a certified head
+or against the offer from consensus. That hash pins all headers. The headers pin the receipts and
+the state. The twins' records in the state pin their trees and histories. Anything else in the
+snapshot is refused.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -78,9 +78,9 @@ from twinledger.twins.state_kinds import (
 from twinledger.twins.tree import update_tree
 
 _BATCH_BYTES: Final = 1 << 20
-"""Of records written, and of leaves put into a tree, at once."""
+"""The size of one batch of written records, or of leaves added to a tree."""
 _RECORD_BYTES: Final = 256
-"""What a record takes besides its content, about."""
+"""The approximate overhead of a record."""
 
 C = TypeVar("C", Change, Pair)
 
@@ -92,13 +92,13 @@ def install_chain(
     bodies: Bodies,
     check_room: Callable[[], None] = lambda: None,
 ) -> None:
-    """Make a chain in a folder that is not there yet; synced when this returns.
+    """Builds a chain in a folder that does not exist yet. It is synced when this returns.
 
-    `check_room` is asked before each write, and may refuse it with DISK_LOW.
+    `check_room`, if given, is called before each write and may raise DISK_LOW.
 
     Raises:
         LedgerError: SNAPSHOT_INVALID, DISK_LOW.
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     database = Database(path, REBUILD_CHAIN, create=True, cache_bytes=CACHE_BYTES)
     try:
@@ -137,10 +137,10 @@ class _Installation:
         head = self._chain.header(height)
         if self._chain.get(CONSORTIUM_KEY) != self._chain.consortium_at(height):
             raise snapshot_invalid("the consortium is not that of its header")
-        self._grow_state_tree(head)
+        self._build_state_tree(head)
         if load_configuration(self._chain).encode() != self._manifest.configuration:
             raise snapshot_invalid("it names others who order than its state")
-        self._grow_twin_trees()
+        self._build_twin_trees()
         self._write(self._updates_by_twin())
         self._write(self._histories())
         self._write(self._window())
@@ -156,27 +156,27 @@ class _Installation:
         self._database.write(changes, sync=False)
 
     def _checked(self, pairs: Iterable[Pair]) -> Iterator[Change]:
-        """The records, of the kinds that there are and in the order of their keys."""
-        before = b""
+        """Yields the records, checking that their kinds are known and their keys ascend."""
+        previous = b""
         for key, value in pairs:
-            if key[:1] not in KINDS or key <= before:
+            if key[:1] not in KINDS or key <= previous:
                 raise snapshot_invalid(f"the record {key[:64].hex()} has no place in it")
-            before = key
+            previous = key
             yield key, value
 
     # Headers.
 
     def _history(self, genesis_header: bytes) -> Iterator[Change]:
-        """Check that the headers hang together from genesis to the head; make their tree."""
-        tree, size = _Growing(), 0
-        parent = before = b""
+        """Checks that the headers form a chain from genesis to the head, and builds their tree."""
+        tree, size = _HistoryBuilder(), 0
+        parent = previous = b""
         for key, raw in self._database.scan(HEADERS, after_prefix(HEADERS)):
             header = _header(raw)
             follows = raw == genesis_header if size == 0 else header.parent_hash == parent
             if key != header_key(size) or header.height != size or not follows:
                 raise snapshot_invalid(f"the header of height {size} does not follow its parent")
-            self._check_consortium(header, before)
-            parent, before = header_hash(raw), header.consortium_hash
+            self._check_consortium(header, previous)
+            parent, previous = header_hash(raw), header.consortium_hash
             yield from tree.append(size, raw)
             size += 1
         surplus = self._database.scan(consortium_key(size), after_prefix(CONSORTIUMS))
@@ -188,17 +188,17 @@ class _Installation:
         if header.term != manifest.term:
             raise snapshot_invalid("its log entry is of another term than its header")
 
-    def _check_consortium(self, header: BlockHeader, before: bytes) -> None:
-        """A block that changed the consortium has its leaf beside it."""
+    def _check_consortium(self, header: BlockHeader, previous: bytes) -> None:
+        """Checks that a block which changed the consortium comes with the new leaf."""
         leaf = self._database.get(consortium_key(header.height))
-        found = before if leaf is None else consortium_hash(leaf)
-        if found != header.consortium_hash:
+        actual = previous if leaf is None else consortium_hash(leaf)
+        if actual != header.consortium_hash:
             raise snapshot_invalid(f"the consortium of height {header.height} is another")
 
     # State.
 
-    def _grow_state_tree(self, head: BlockHeader) -> None:
-        """Put the state into a tree, part by part, and hold its root against the head."""
+    def _build_state_tree(self, head: BlockHeader) -> None:
+        """Builds the state tree in batches, and checks its root against the head."""
         parent: Branch | None = None
         for part in _batches(self._state_of(StateLeafKind)):
             done = update(self._pages, parent, head.height, dict(part))
@@ -207,9 +207,9 @@ class _Installation:
         if parent is None or parent.hash != head.state_root:
             raise snapshot_invalid(f"its state is not that of height {head.height}")
 
-    def _grow_twin_trees(self) -> None:
-        """Put the properties and relationships of each twin into its tree."""
-        placed = 0
+    def _build_twin_trees(self) -> None:
+        """Builds each twin's tree, and checks its root against the twin's record."""
+        leaf_count = 0
         for twin in self._twins():
             leaves = twin_leaves(self._chain.scan, twin.twin_id)
             empty = Branch(EMPTY, 0)
@@ -218,8 +218,8 @@ class _Installation:
                 raise snapshot_invalid(f"the properties of twin {twin.twin_id} are others")
             if done is not None:
                 self._put(_page_changes(done))
-            placed += len(leaves)
-        if placed != sum(1 for _ in self._state_of(TwinLeafKind)):
+            leaf_count += len(leaves)
+        if leaf_count != sum(1 for _ in self._state_of(TwinLeafKind)):
             raise snapshot_invalid("it has properties of twins that there are not")
 
     def _twins(self) -> Iterator[Twin]:
@@ -248,10 +248,10 @@ class _Installation:
     # Receipts.
 
     def _window(self) -> Iterator[Change]:
-        """Check that the receipts are those of the blocks to remember; place their transactions."""
+        """Checks the receipts of the remembered blocks; yields transactions' locations."""
         height = self._manifest.height
         window = remembered(self._chain, height)
-        found = 0
+        checked = 0
         for expected, (key, record) in zip(
             window, self._database.scan(RECEIPTS, after_prefix(RECEIPTS)), strict=False
         ):
@@ -260,18 +260,18 @@ class _Installation:
             receipts, refusals = decode_receipts(record)
             if tree_hash(receipts) != self._chain.header(expected).receipts_root:
                 raise snapshot_invalid(f"the receipts of height {expected} are others")
-            found += 1
+            checked += 1
             without_effect = list[int]()
             for index, receipt in enumerate(map(Receipt.decode, receipts)):
                 if receipt.consumed:
-                    yield _placed(receipt.transaction_id, expected, index)
+                    yield _location_change(receipt.transaction_id, expected, index)
                 if not receipt.committed:
                     without_effect.append(index)
             refused = [each.index for each in decode_refusals(refusals)]
             if refused != without_effect[: len(refused)]:
                 raise snapshot_invalid(f"the refusals of height {expected} are of others")
         surplus = next(self._database.scan(receipts_key(window.stop), after_prefix(RECEIPTS)), None)
-        if found != len(window) or surplus is not None:
+        if checked != len(window) or surplus is not None:
             raise snapshot_invalid(f"it lacks receipts of blocks from {window.start} on")
         if window.start:
             yield RECEIPTS_FROM_KEY, encode_height(window.start)
@@ -279,20 +279,22 @@ class _Installation:
     # Twins.
 
     def _updates_by_twin(self) -> Iterator[Change]:
-        """Put the updates of each block under their twins."""
+        """Yields the updates of each block, keyed by twin."""
         for key, record in self._database.scan(UPDATES, after_prefix(UPDATES)):
             height = decode_height(key[1:])
             updates = decode_block_updates(height, record)
-            order = [(place.transaction_index, place.operation_index) for _, place in updates]
+            order = [
+                (location.transaction_index, location.operation_index) for _, location in updates
+            ]
             in_order = bool(updates) and order == sorted(set(order))
             if not in_order or encode_block_updates(updates) != record:
                 raise snapshot_invalid(f"the updates of height {height} are not in their form")
             self._updates_listed += len(updates)
-            for twin_id, place in updates:
-                yield update_change(twin_id, place)
+            for twin_id, location in updates:
+                yield update_change(twin_id, location)
 
     def _histories(self) -> Iterator[Change]:
-        """Check that each twin's updates lead to its history head; place their transactions."""
+        """Checks each twin's updates against its history head; yields transactions' locations."""
         expected = 0
         for twin in self._twins():
             expected += twin.version
@@ -302,28 +304,30 @@ class _Installation:
                 version += 1
                 if key != update_key(twin.twin_id, version):
                     raise snapshot_invalid(f"the history of twin {twin.twin_id} has a gap")
-                place = decode_update(key, record)
-                head = self._next_head(twin.twin_id, head, place)
-                yield _placed(place.transaction_id, place.height, place.transaction_index)
+                location = decode_update(key, record)
+                head = self._next_head(twin.twin_id, head, location)
+                yield _location_change(
+                    location.transaction_id, location.height, location.transaction_index
+                )
             if (version, head) != (twin.version, twin.history_head):
                 raise snapshot_invalid(f"the history of twin {twin.twin_id} is another")
         if expected != self._updates_listed:
             raise snapshot_invalid("it has updates of twins that there are not")
 
-    def _next_head(self, twin_id: TwinId, head: bytes, place: UpdatePlace) -> bytes:
+    def _next_head(self, twin_id: TwinId, head: bytes, location: UpdatePlace) -> bytes:
         return next_head(
             head,
             twin_id,
-            place.version,
-            place.transaction_id,
-            place.operation_index,
-            place.height,
-            Timestamp(self._chain.header(place.height).time_us),
+            location.version,
+            location.transaction_id,
+            location.operation_index,
+            location.height,
+            Timestamp(self._chain.header(location.height).time_us),
         )
 
 
 class _Pages:
-    """The pages that were written so far. Not kept: here they are written again and again."""
+    """Reads the pages written so far. They are not cached, because here they are overwritten."""
 
     def __init__(self, view: View) -> None:
         self._view = view
@@ -332,26 +336,26 @@ class _Pages:
         return Page.decode(self._view.get(page_key(key)) or b"")
 
 
-class _Growing:
-    """The history tree while headers come: the last hash of each level is all that is read."""
+class _HistoryBuilder:
+    """The history tree while it is built. Appending reads only the last hash of each level."""
 
     def __init__(self) -> None:
         self._last: dict[int, tuple[int, bytes]] = {}
 
-    def history_hash(self, place: Place) -> bytes:
-        number, found = self._last[place.level]
-        if number != place.number:
+    def history_hash(self, subtree: Place) -> bytes:
+        number, subtree_hash = self._last[subtree.level]
+        if number != subtree.number:
             raise snapshot_invalid("the history tree does not grow in order")
-        return found
+        return subtree_hash
 
     def append(self, size: int, raw: bytes) -> Iterator[Change]:
-        for place, found in append(self, size, raw).items():
-            self._last[place.level] = (place.number, found)
-            yield history_key(place), found
+        for subtree, subtree_hash in append(self, size, raw).items():
+            self._last[subtree.level] = (subtree.number, subtree_hash)
+            yield history_key(subtree), subtree_hash
 
 
 def _batches(changes: Iterable[C]) -> Iterator[list[C]]:
-    """Yield records in batches of bounded size, whether they are many or large."""
+    """Yields records in batches of bounded size, whether they are many or large."""
     batch, size = list[C](), 0
     for change in changes:
         key, value = change
@@ -372,12 +376,12 @@ def _header(raw: bytes) -> BlockHeader:
 
 
 def _page_changes(update: TreeUpdate) -> Iterator[Change]:
-    # What is stale may be written again under the same name: it is deleted first.
+    # A stale page may be written again under the same key, so deletions come first.
     for key in update.stale:
         yield page_key(key), None
     for key, page in update.pages.items():
         yield page_key(key), page.encode()
 
 
-def _placed(transaction_id: bytes, height: int, index: int) -> Change:
+def _location_change(transaction_id: bytes, height: int, index: int) -> Change:
     return transaction_key(transaction_id), encode_location(Location(height, index))

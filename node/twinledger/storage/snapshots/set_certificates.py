@@ -1,7 +1,8 @@
-"""The certificates of all changes of the witnesses: a file that goes with a snapshot or backup.
+"""The certificates of all changes of the witnesses: a file that accompanies a snapshot or backup.
 
-They are not part of a snapshot's content: nodes may hold different ones of one head, and a
-snapshot is the same for all. Each proves itself, by the witnesses that the headers lead to.
+They are not part of a snapshot's content, because nodes may hold different certificates for one
+head while a snapshot is the same for all. Each can be verified with the witnesses that the headers
+lead to.
 """
 
 from collections.abc import Iterable
@@ -25,20 +26,20 @@ MAX_CERTIFICATES_BYTES: Final = 64 << 20
 
 
 def encode_certificates(certificates: Iterable[bytes]) -> bytes:
-    """Return the file of certificates, which stand in the order of their sizes."""
+    """Encodes certificates, which must be ordered by size, as a file."""
     return encode(list(certificates))
 
 
 def decode_certificates(raw: bytes) -> tuple[bytes, ...]:
-    """Read such a file; what the certificates are worth is for whoever verifies them.
+    """Decodes such a file. The certificates are not verified.
 
     Raises:
         LedgerError: SNAPSHOT_INVALID.
     """
     try:
-        found = decode(raw)
-        if isinstance(found, list) and all(isinstance(each, bytes) for each in found):
-            notes = tuple(bytes(each) for each in found if isinstance(each, bytes))
+        items = decode(raw)
+        if isinstance(items, list) and all(isinstance(each, bytes) for each in items):
+            notes = tuple(bytes(each) for each in items if isinstance(each, bytes))
             sizes = [size_of(each) for each in notes]
             if sizes == sorted(set(sizes)):
                 return notes
@@ -48,20 +49,20 @@ def decode_certificates(raw: bytes) -> tuple[bytes, ...]:
 
 
 def write_certificates(folder: Path, certificates: Iterable[bytes]) -> None:
-    """Keep certificates in a folder, durably.
+    """Writes certificates into a folder durably.
 
     Raises:
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     write_durably(folder / CERTIFICATES_NAME, encode_certificates(certificates))
 
 
 def read_certificates(folder: Path) -> tuple[bytes, ...]:
-    """Return those in a folder; none when it has no such file yet.
+    """Returns the certificates in a folder; none if it has no such file yet.
 
     Raises:
         LedgerError: SNAPSHOT_INVALID.
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     path = folder / CERTIFICATES_NAME
     try:
@@ -78,24 +79,27 @@ def read_certificates(folder: Path) -> tuple[bytes, ...]:
 def complete_book(
     book: HeadBook, chain: ChainReader, chain_id: bytes, certificates: Iterable[bytes]
 ) -> None:
-    """Have a book know every change of the witnesses that its chain holds.
+    """Adds to a book every change of the witnesses that its chain contains.
 
-    A chain that was made of a snapshot was not executed, so nothing told the book of the changes in
-    it. Certificates that do not hold are left out: the node then asks others for them.
+    A chain that was built from a snapshot was not executed, so its changes never reached the book.
+    Invalid certificates are skipped; the node then asks the others for them.
 
     Raises:
         LedgerError: DATA_DAMAGED.
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
-    known = {height for height, _ in book.members()}
-    given = {size: each for each in certificates if book.change(size := size_of(each)) is None}
+    recorded = {height for height, _ in book.members()}
+    offered = {size: each for each in certificates if book.change(size := size_of(each)) is None}
     height = chain.applied_height or 0
-    if not given and sum(each <= height for each in known) == load_consortium(chain).set_number:
-        return  # so it is at almost every start, and the changes may be many
+    if (
+        not offered
+        and sum(each <= height for each in recorded) == load_consortium(chain).set_number
+    ):
+        return  # the case at almost every start, and there may be many changes
     for change in set_changes(chain):
-        if change.height not in known:
+        if change.height not in recorded:
             book.note_members(change.height, change.leaf)
-        raw = given.get(change.size)
+        raw = offered.get(change.size)
         if raw is not None:
             with suppress(LedgerError):
                 check_certified(raw, change.certifier, chain, chain_id)

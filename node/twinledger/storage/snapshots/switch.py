@@ -1,10 +1,10 @@
-"""The switch of a node's folder to a snapshot: either all of it has happened, or nothing.
+"""The atomic switch of a node's folder to a snapshot.
 
-    chain.new     the snapshot's chain, made and synced beforehand
-    installing    written last: from then on there is no way back; whoever opens the folder goes on
+    chain.new     the snapshot's chain, built and synced beforehand
+    installing    written last: it makes the switch final, and opening the folder completes it
 
-Then the log begins again behind the snapshot, and `chain.new` takes the place of `chain`. A crash
-at any point leaves the old folder, or one that goes on by itself when it is opened.
+Then the log restarts after the snapshot, and `chain.new` replaces `chain`. A crash at any point
+leaves either the old folder or one that completes the switch when it is opened.
 """
 
 import shutil
@@ -35,13 +35,13 @@ def prepare_switch(
     files: SnapshotFiles,
     check_room: Callable[[], None] = lambda: None,
 ) -> None:
-    """Make the snapshot's chain beside the present one, having verified all of it.
+    """Verifies the whole snapshot and builds its chain beside the current one.
 
-    Nothing is left of one that was refused. `check_room` may refuse each write.
+    A refused snapshot leaves nothing behind. `check_room`, if given, may refuse each write.
 
     Raises:
         LedgerError: SNAPSHOT_INVALID, DISK_LOW.
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     path = folder / _NEW
     shutil.rmtree(path, ignore_errors=True)
@@ -56,23 +56,23 @@ def prepare_switch(
 
 
 def commit_switch(folder: Path, files: SnapshotFiles) -> None:
-    """Decide for a snapshot whose chain was made; the stores are closed and opened again next.
+    """Commits to a prepared snapshot. The caller then closes and reopens the stores.
 
-    Nothing that this node acknowledges from now on would last: it must acknowledge nothing more.
+    From now on the node must acknowledge nothing, because the switch would discard it.
 
     Raises:
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
-    kept = SnapshotFolder(folder / "snapshots").adopt(files)
-    write_durably(folder / INTENT, kept.manifest_bytes)
+    adopted = SnapshotFolder(folder / "snapshots").adopt(files)
+    write_durably(folder / INTENT, adopted.manifest_bytes)
 
 
 def begin_with(folder: Path, genesis: bytes, files: SnapshotFiles) -> None:
-    """Decide that a new node's folder, which is not open, begins with a copy of a snapshot.
+    """Makes a new node's folder, which is not open, start from a copy of a snapshot.
 
     Raises:
         LedgerError: SNAPSHOT_INVALID.
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     copy = SnapshotFolder(folder / "snapshots").copy(files)
     prepare_switch(folder, genesis, copy)
@@ -80,24 +80,24 @@ def begin_with(folder: Path, genesis: bytes, files: SnapshotFiles) -> None:
 
 
 def finish_switch(folder: Path, chain_id: bytes) -> None:
-    """Go on with a switch that was decided, if one was. Doing it again does no harm.
+    """Completes a committed switch, if there is one. Repeating it is harmless.
 
     Raises:
         LedgerError: DATA_DAMAGED, DATA_IN_USE.
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     try:
         intent = (folder / INTENT).read_bytes()
     except FileNotFoundError:
-        shutil.rmtree(folder / _NEW, ignore_errors=True)  # the node ended while it was made
+        shutil.rmtree(folder / _NEW, ignore_errors=True)  # the node stopped while building it
         return
     except OSError as error:
         raise os_failure(f"read {INTENT}", error) from error
     manifest = Manifest.decode(intent)
     if manifest.chain_id != chain_id:
         raise damaged("The snapshot that was being installed is of another chain")
-    place = Position(Index(manifest.height), Term(manifest.term), manifest.entry_hash)
-    LogStore.restart(folder / "log", folder / "log.marker", chain_id, place)
+    position = Position(Index(manifest.height), Term(manifest.term), manifest.entry_hash)
+    LogStore.restart(folder / "log", folder / "log.marker", chain_id, position)
     swap_chain(folder)
     try:
         (folder / INTENT).unlink()
@@ -107,10 +107,10 @@ def finish_switch(folder: Path, chain_id: bytes) -> None:
 
 
 def swap_chain(folder: Path) -> None:
-    """Put the chain that was made in the place of the present one, if that was not done yet.
+    """Replaces the current chain with the prepared one, unless that was already done.
 
     Raises:
-        StorageFailure: the disk refused.
+        StorageFailure: the disk failed or is full.
     """
     fresh, chain = folder / _NEW, folder / "chain"
     if not fresh.exists():
