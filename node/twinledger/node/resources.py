@@ -28,7 +28,7 @@ from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import HeadClaim
 from twinledger.storage.folder.data_folder import DataFolder, Stores
-from twinledger.storage.folder.peer_memory import PeerMemory, Shown
+from twinledger.storage.folder.peer_memory import PeerMemory, PeerProgress
 from twinledger.v1.peer_service_pb2 import PeerHello
 
 Nodes: TypeAlias = Sequence[tuple[MemberName, NodeRecord]]
@@ -142,7 +142,7 @@ class Resources:
             LedgerError: PEER_REGRESSED.
         """
         signed_size = hello.signed_size if hello.HasField("signed_size") else None
-        shown = Shown(hello.boot, hello.height, signed_size, hello.signed_root.hex())
+        shown = PeerProgress(hello.boot, hello.height, signed_size, hello.signed_root.hex())
         self.memory.check(node_id, shown)
 
     def _signed(self) -> dict[str, Any]:

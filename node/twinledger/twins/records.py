@@ -6,7 +6,7 @@ hashes the record without that field.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -83,7 +83,19 @@ class Twin:
 
     def with_tree(self, tree: Branch) -> Twin:
         """Returns the twin with another tree."""
-        return replace(self, property_root=tree.hash, property_height=tree.height)
+        # Not dataclasses.replace: that takes three times as long, for every twin a block changes.
+        return Twin(
+            self.twin_id,
+            self.model,
+            self.owner,
+            self.version,
+            self.history_head,
+            self.retired,
+            self.successor_id,
+            self.property_count,
+            tree.hash,
+            tree.height,
+        )
 
     def encode(self) -> bytes:
         """Returns the canonical leaf."""

@@ -11,7 +11,7 @@ hashed into the tree of one twin, under a key without the twin's id:
     property/ID/reported/PATH       in the state is     reported/PATH               in ID's tree
     relationship/ID/NAME/TARGET     in the state is     relationship/NAME/TARGET    in ID's tree
 
-The table stands in `twins` because that is the lowest layer that knows all kinds.
+The table is in `twins` because that is the lowest layer that knows all kinds.
 """
 
 from __future__ import annotations

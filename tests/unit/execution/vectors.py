@@ -42,7 +42,7 @@ from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_pr
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_prover import prove
 from twinledger.storage.chain.records import (
-    UpdatePlace,
+    UpdateLocation,
     block_updates_key,
     encode_block_updates,
     header_key,
@@ -258,8 +258,8 @@ def snapshot(blocks: list[dict[str, Any]], chain: Chain) -> dict[str, Any]:
     headers = [bytes.fromhex(row["header"]) for row in blocks]
     records = [(header_key(height), header) for height, header in enumerate(headers)]
     updates = [
-        ("pump-7", UpdatePlace(2, 1, 0, 1, bytes(31) + b"\x01")),
-        ("pump-8", UpdatePlace(9, 1, 3, 0, bytes(31) + b"\x02")),
+        ("pump-7", UpdateLocation(2, 1, 0, 1, bytes(31) + b"\x01")),
+        ("pump-8", UpdateLocation(9, 1, 3, 0, bytes(31) + b"\x02")),
     ]
     records.append((block_updates_key(1), encode_block_updates(updates)))
     chunks = tuple(encode_chunks(records))

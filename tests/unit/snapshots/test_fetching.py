@@ -18,7 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.snapshots import fetching as snapshot_fetching
 from twinledger.node.snapshots.fetching import _PAUSE_FULL_S, SnapshotFetcher, _PartReader
 from twinledger.storage.snapshots.files import SnapshotFolder
-from twinledger.storage.snapshots.format import Pair, described
+from twinledger.storage.snapshots.format import Pair, raft_snapshot
 from twinledger.v1.peer_service_pb2 import FetchSnapshotResponse
 
 LEADER = NodeId("leader")
@@ -38,7 +38,7 @@ class Leader:
         manifest = replace(MANIFEST, height=height, configuration=ORDERING)
         made = written(self.folder, pairs, manifest)
         self.sent.clear()
-        return SnapshotToInstall(LEADER, described(made.manifest))
+        return SnapshotToInstall(LEADER, raft_snapshot(made.manifest))
 
     async def fetch_snapshot(
         self, snapshot_id: bytes, first_chunk: int

@@ -98,7 +98,7 @@ def test_a_snapshot_takes_over_what_never_changes(tmp_path: Path) -> None:
     """All chunks of a kind but the last, and it is what one written from the beginning is."""
     folder = SnapshotFolder(tmp_path / "snapshots")
     earlier = made(folder, 5)
-    making = folder.making()
+    making = folder.start_writing()
     following = making.take_over(earlier, b"h")
     assert following == PAIRS[5][0]
     more = [*PAIRS, (b"h006", b"x")]
@@ -122,7 +122,7 @@ def test_nothing_is_taken_over_from_a_snapshot_that_lost_a_chunk(
     with pytest.raises(LedgerError) as raised:
         earlier.served_chunk(damaged)
     assert raised.value.code is Code.SNAPSHOT_GONE
-    assert folder.making().take_over(earlier, b"h") is None
+    assert folder.start_writing().take_over(earlier, b"h") is None
 
 
 def test_what_several_snapshots_have_is_fetched_once(tmp_path: Path) -> None:

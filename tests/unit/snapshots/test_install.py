@@ -25,7 +25,7 @@ from twinledger.ledger.transaction import sign
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.chain.records import (
-    UpdatePlace,
+    UpdateLocation,
     block_updates_key,
     decode_block_updates,
     encode_block_updates,
@@ -290,7 +290,7 @@ def relationship_as_property(records: Records) -> None:
     records[b"sproperty/" + twin_id + b"/relationship/" + rest] = records.pop(key)
 
 
-GHOST = encode_block_updates([("ghost", UpdatePlace(1, 0, 0, 0, bytes(32)))])
+GHOST = encode_block_updates([("ghost", UpdateLocation(1, 0, 0, 0, bytes(32)))])
 FLOW = b"sproperty/pump-3/reported/flow"
 
 
@@ -303,7 +303,7 @@ FLOW = b"sproperty/pump-3/reported/flow"
         (drop(header_key(120)), "headers do not lead to height 120"),
         (put(header_key(121), bytes(185)), "header is not readable"),
         (other_head, "headers do not lead to height 120"),
-        (flip(receipts_key(60), 40), "receipts of height 60 are others"),
+        (flip(receipts_key(60), 40), "receipts of height 60 are wrong"),
         (flip(receipts_key(60)), "a canonical value ends too early"),  # in the refusals
         (drop(receipts_key(60)), "lacks receipts"),
         (drop(receipts_key(120)), "lacks receipts"),
@@ -312,31 +312,31 @@ FLOW = b"sproperty/pump-3/reported/flow"
         (drop(b"sidentity/utility/admin"), "state is not that of height 120"),
         (put(b"sidentity/utility/other", b"\x00"), "state is not that of height 120"),
         (flip(b"sconsortium"), "consortium is not that of its header"),
-        (flip(b"c" + bytes(8)), "consortium of height 0 is another"),
-        (drop(b"c" + bytes(8)), "consortium of height 0 is another"),
-        (put(b"c" + bytes(7) + b"\x05", b"\x00"), "consortium of height 5 is another"),
-        (put(b"c" + bytes(7) + b"\xff", b"\x00"), "consortiums of blocks that there are not"),
-        (flip(FLOW), "properties of twin pump-3 are others"),
-        (drop(FLOW), "properties of twin pump-3 are others"),
-        (put(b"sproperty/ghost/reported/flow", b"\x00"), "properties of twins that there are not"),
-        (put(b"sproperty/no-slash", b"\x00"), "properties of twins that there are not"),
+        (flip(b"c" + bytes(8)), "consortium of height 0 is wrong"),
+        (drop(b"c" + bytes(8)), "consortium of height 0 is wrong"),
+        (put(b"c" + bytes(7) + b"\x05", b"\x00"), "consortium of height 5 is wrong"),
+        (put(b"c" + bytes(7) + b"\xff", b"\x00"), "consortiums of unknown blocks"),
+        (flip(FLOW), "properties of twin pump-3 are wrong"),
+        (drop(FLOW), "properties of twin pump-3 are wrong"),
+        (put(b"sproperty/ghost/reported/flow", b"\x00"), "properties of unknown twins"),
+        (put(b"sproperty/no-slash", b"\x00"), "properties of unknown twins"),
         (put(b"snote/pump-3/x", b"\x00"), "'note/pump-3/x' is of no known state kind"),
         (put(b"s", b"\x00"), "'' is of no known state kind"),
         (relationship_as_property, "is of no known state kind"),
         (put(b"stwin/\xff", b"\x00"), "state is not that of height 120"),
-        (updated(10, transaction_id=bytes(32)), "history of twin pump-2 is another"),
-        (updated(10, operation_index=1), "history of twin pump-2 is another"),
+        (updated(10, transaction_id=bytes(32)), "history of twin pump-2 is wrong"),
+        (updated(10, operation_index=1), "history of twin pump-2 is wrong"),
         (updated(10, version=2), "history of twin pump-2 has a gap"),
         (updated(10, version=999), "history of twin pump-2 has a gap"),
-        (moved(10, 11), "history of twin pump-2 is another"),
+        (moved(10, 11), "history of twin pump-2 is wrong"),
         (drop(block_updates_key(10)), "history of twin pump-2 has a gap"),
-        (put(block_updates_key(121), GHOST), "updates of twins that there are not"),
+        (put(block_updates_key(121), GHOST), "updates of unknown twins"),
         (put(block_updates_key(10), GHOST), "history of twin pump-2 has a gap"),
-        (put(block_updates_key(121), b""), "updates of height 121 are not in their form"),
+        (put(block_updates_key(121), b""), "updates of height 121 are malformed"),
         (put(block_updates_key(10), b"short"), "not readable"),
-        (put(block_updates_key(10), GHOST + GHOST), "updates of height 10 are not in their form"),
+        (put(block_updates_key(10), GHOST + GHOST), "updates of height 10 are malformed"),
         (put(block_updates_key(10), bytes(3) + b"\x01x"), "not readable"),
-        (put(b"t" + bytes(32), bytes(12)), "has no place in it"),
+        (put(b"t" + bytes(32), bytes(12)), "is unknown or out of order"),
         (put(b"", b""), "cut into other chunks"),
     ],
 )

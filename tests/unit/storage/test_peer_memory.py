@@ -7,7 +7,7 @@ import pytest
 
 from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.folder.peer_memory import OVERTAKEN_S, PeerMemory, Shown
+from twinledger.storage.folder.peer_memory import OVERTAKEN_S, PeerMemory, PeerProgress
 
 PEER = NodeId("other-1")
 
@@ -17,7 +17,7 @@ def memory(tmp_path):
     return PeerMemory.open(tmp_path / "peers.json")
 
 
-def refused(memory: PeerMemory, shown: Shown) -> bool:
+def refused(memory: PeerMemory, shown: PeerProgress) -> bool:
     """Whether a greeting some seconds from now counts as that of a node that lost something."""
     try:
         with patch.object(time, "monotonic", return_value=time.monotonic() + OVERTAKEN_S):
@@ -28,51 +28,51 @@ def refused(memory: PeerMemory, shown: Shown) -> bool:
 
 
 def test_a_node_never_seen_is_welcome(memory):
-    assert not refused(memory, Shown(1, 0))
+    assert not refused(memory, PeerProgress(1, 0))
 
 
 def test_the_same_start_may_greet_again_and_a_later_one_too(memory):
-    memory.check(PEER, Shown(3, 10))
-    assert not refused(memory, Shown(3, 10))
-    assert not refused(memory, Shown(4, 10))
+    memory.check(PEER, PeerProgress(3, 10))
+    assert not refused(memory, PeerProgress(3, 10))
+    assert not refused(memory, PeerProgress(4, 10))
 
 
 def test_an_earlier_start_is_refused_after_a_restart_of_ours_too(memory, tmp_path):
-    memory.check(PEER, Shown(3, 10))
-    assert refused(PeerMemory.open(tmp_path / "peers.json"), Shown(2, 10))
+    memory.check(PEER, PeerProgress(3, 10))
+    assert refused(PeerMemory.open(tmp_path / "peers.json"), PeerProgress(2, 10))
 
 
 def test_a_log_shorter_than_what_was_acknowledged_is_refused(memory, tmp_path):
-    memory.check(PEER, Shown(1, 0))
+    memory.check(PEER, PeerProgress(1, 0))
     memory.acknowledged(PEER, 50)
-    assert refused(memory, Shown(2, 49))
+    assert refused(memory, PeerProgress(2, 49))
     memory.save()
-    assert refused(PeerMemory.open(tmp_path / "peers.json"), Shown(2, 49))
-    assert not refused(PeerMemory.open(tmp_path / "peers.json"), Shown(2, 50))
+    assert refused(PeerMemory.open(tmp_path / "peers.json"), PeerProgress(2, 49))
+    assert not refused(PeerMemory.open(tmp_path / "peers.json"), PeerProgress(2, 50))
 
 
 def test_a_log_that_was_truncated_above_what_is_committed_is_welcome(memory):
-    memory.check(PEER, Shown(1, 80))
+    memory.check(PEER, PeerProgress(1, 80))
     memory.acknowledged(PEER, 50)
-    assert not refused(memory, Shown(2, 60))
+    assert not refused(memory, PeerProgress(2, 60))
 
 
 def test_a_refused_greeting_teaches_nothing(memory):
-    memory.check(PEER, Shown(3, 10))
+    memory.check(PEER, PeerProgress(3, 10))
     memory.acknowledged(PEER, 10)
-    assert refused(memory, Shown(9, 0))
-    assert not refused(memory, Shown(4, 10))
+    assert refused(memory, PeerProgress(9, 0))
+    assert not refused(memory, PeerProgress(4, 10))
 
 
 @pytest.mark.parametrize("content", [b"", b"[]", b"{", b'{"format": 9}', b'{"format": 1}'])
 def test_a_memory_that_does_not_read_is_an_empty_one(tmp_path, content):
     path = tmp_path / "peers.json"
     path.write_bytes(content)
-    assert not refused(PeerMemory.open(path), Shown(1, 0))
+    assert not refused(PeerMemory.open(path), PeerProgress(1, 0))
 
 
-def signed(size: int | None, root: str = "aa", boot: int = 1) -> Shown:
-    return Shown(boot, 0, size, root)
+def signed(size: int | None, root: str = "aa", boot: int = 1) -> PeerProgress:
+    return PeerProgress(boot, 0, size, root)
 
 
 @pytest.mark.parametrize(("later", "refusal"), [(6, True), (7, False), (8, False), (None, False)])

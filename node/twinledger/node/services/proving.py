@@ -18,7 +18,7 @@ from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
 from twinledger.storage.chain.proofs import ChainProofs, ProvenLeaf, ProvenTwin, ProvenValue
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.storage.chain.records import Location, UpdatePlace
+from twinledger.storage.chain.records import Location, UpdateLocation
 from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -73,7 +73,7 @@ class ProvenSnapshot:
         """Return a block's receipts."""
         return self._reader.receipts(height)
 
-    def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[UpdatePlace]:
+    def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[UpdateLocation]:
         """Return where the updates of a twin stand."""
         return self._reader.updates(twin_id, after_version, limit)
 

@@ -21,7 +21,7 @@ from twinledger.storage.log.records import Position
 from twinledger.storage.log.store import LogStore
 from twinledger.storage.snapshots.content import remembered, renewed_bytes, take_snapshot
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshots.format import Manifest, described, first_seen
+from twinledger.storage.snapshots.format import Manifest, first_visible_index, raft_snapshot
 from twinledger.storage.snapshots.set_certificates import write_certificates
 
 PRUNED_AT_ONCE: Final = 512
@@ -102,7 +102,7 @@ class SnapshotTaker:
         except LedgerError as error:
             if error.code is Code.DISK_LOW:
                 self._not_before = (self.chain.applied_height or 0) + self.every
-                await loop.run_in_executor(self.thread, self.folder.drop_making)
+                await loop.run_in_executor(self.thread, self.folder.drop_unfinished)
             elif error.code is not Code.OVERLOADED:  # too many open reads: retry later
                 raise
             logger.warning("no snapshot is taken", extra={"reason": str(error)})
@@ -126,7 +126,7 @@ class SnapshotTaker:
             loop = asyncio.get_running_loop()
             await loop.run_in_executor(self.thread, self._store_certificates, self.newest)
             self._certificates_of = self.newest.height
-        self.log.compact(first_seen(self.newest, applied), described(self.newest))
+        self.log.compact(first_visible_index(self.newest, applied), raft_snapshot(self.newest))
 
     def _store_certificates(self, manifest: Manifest) -> None:
         last = manifest.height + 1

@@ -17,7 +17,7 @@ from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
     STATE_PREFIX,
     Location,
-    UpdatePlace,
+    UpdateLocation,
     after_prefix,
     consortium_key,
     decode_height,
@@ -228,7 +228,7 @@ class ChainReader:
         record = self._view.get(transaction_key(transaction_id))
         return None if record is None else decode_location(record)
 
-    def updates(self, twin_id: str, after_version: int, limit: int) -> tuple[UpdatePlace, ...]:
+    def updates(self, twin_id: str, after_version: int, limit: int) -> tuple[UpdateLocation, ...]:
         """Returns the locations of at most `limit` updates after a version, ascending."""
         # Not the key of the next version: the greatest number has no successor.
         start, stop = (

@@ -59,7 +59,7 @@ def _location(key: bytes, value: bytes) -> Named:
 
 def _update(key: bytes, value: bytes) -> Named:
     twin, version = key[:-9], _number(key[-8:])
-    return Named(f"place of update {version} of twin '{_text(twin)}'", _number(value))
+    return Named(f"location of update {version} of twin '{_text(twin)}'", _number(value))
 
 
 def _tally(key: bytes, _: bytes) -> Named:

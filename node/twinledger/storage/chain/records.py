@@ -69,7 +69,7 @@ class Location(NamedTuple):
     transaction_index: int
 
 
-class UpdatePlace(NamedTuple):
+class UpdateLocation(NamedTuple):
     """The location of the update that produced a version of a twin."""
 
     version: int
@@ -169,7 +169,7 @@ def changes_of(execution: Execution) -> Iterator[Change]:
     updates = [
         (
             update.twin_id,
-            UpdatePlace(
+            UpdateLocation(
                 update.version,
                 height,
                 update.transaction_index,
@@ -185,7 +185,7 @@ def changes_of(execution: Execution) -> Iterator[Change]:
         yield update_change(twin_id, location)
 
 
-def update_change(twin_id: str, location: UpdatePlace) -> Change:
+def update_change(twin_id: str, location: UpdateLocation) -> Change:
     """Returns the record of an update under its twin."""
     version, *rest = location
     return update_key(twin_id, version), _UPDATE.pack(*rest)
@@ -242,7 +242,7 @@ def decode_location(record: bytes) -> Location:
     return Location(*_unpacked(_LOCATION, record))
 
 
-def decode_update(key: bytes, record: bytes) -> UpdatePlace:
+def decode_update(key: bytes, record: bytes) -> UpdateLocation:
     """Decodes the location of an update.
 
     Raises:
@@ -252,28 +252,28 @@ def decode_update(key: bytes, record: bytes) -> UpdatePlace:
     try:
         height, index, operation, transaction_id = _UPDATE.unpack(record)
     except struct.error as error:
-        raise damaged("The place of an update is not readable", REBUILD_CHAIN) from error
-    return UpdatePlace(version, height, index, operation, transaction_id)
+        raise damaged("The location of an update is not readable", REBUILD_CHAIN) from error
+    return UpdateLocation(version, height, index, operation, transaction_id)
 
 
-def encode_block_updates(updates: Iterable[tuple[str, UpdatePlace]]) -> bytes:
+def encode_block_updates(updates: Iterable[tuple[str, UpdateLocation]]) -> bytes:
     """Returns the updates of one block as a record."""
     return encode_list(
         _UPDATE.pack(version, *rest) + twin_id.encode() for twin_id, (version, _, *rest) in updates
     )
 
 
-def decode_block_updates(height: int, record: bytes) -> list[tuple[str, UpdatePlace]]:
+def decode_block_updates(height: int, record: bytes) -> list[tuple[str, UpdateLocation]]:
     """Returns the updates of a block, each with its twin.
 
     Raises:
         LedgerError: DATA_DAMAGED.
     """
-    updates = list[tuple[str, UpdatePlace]]()
+    updates = list[tuple[str, UpdateLocation]]()
     try:
         for item in decode_list(record):
             version, *rest = _UPDATE.unpack_from(item)
-            updates.append((item[_UPDATE.size :].decode(), UpdatePlace(version, height, *rest)))
+            updates.append((item[_UPDATE.size :].decode(), UpdateLocation(version, height, *rest)))
     except (struct.error, UnicodeDecodeError) as error:
         raise damaged("The updates of a block are not readable", REBUILD_CHAIN) from error
     return updates

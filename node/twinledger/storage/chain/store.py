@@ -44,8 +44,8 @@ from twinledger.storage.chain.records import (
     stale_key,
 )
 from twinledger.storage.chain.trees import PageCache
-from twinledger.storage.disk.database import CheckRead, Database, Snapshot, View
-from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, damaged, os_failure
+from twinledger.storage.disk.database import CheckRead, Database, Snapshot, View, folder_exists
+from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, damaged
 from twinledger.storage.log.store import LogStore
 
 CACHE_BYTES: Final = 32 << 20
@@ -136,7 +136,7 @@ class ChainStore(ChainReader):
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
             StorageFailure: the disk failed or is full.
         """
-        if not _exists(path):
+        if not folder_exists(path):
             return None
         database = Database(path, REBUILD_CHAIN, cache_bytes=CACHE_BYTES)
         try:
@@ -165,7 +165,7 @@ class ChainStore(ChainReader):
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
             StorageFailure: the disk failed or is full.
         """
-        if log.oldest == 1 and not _exists(path):
+        if log.oldest == 1 and not folder_exists(path):
             cls.create(path)
         database = Database(path, REBUILD_CHAIN, cache_bytes=CACHE_BYTES)
         try:
@@ -199,7 +199,9 @@ class ChainStore(ChainReader):
         header = execution.header
         following = 0 if self._applied is None else self._applied + 1
         invariant(header.height == following, "blocks are applied in order")
-        invariant(header.height == 0 or header.parent_hash == self._head, "blocks hang together")
+        invariant(
+            header.height == 0 or header.parent_hash == self._head, "each block follows its parent"
+        )
         oldest = next_oldest(self._oldest, header.height, self._kept_heights, certified_height)
         self._database.write(self._changes(execution, oldest), sync=False)
         self._applied, self._head, self._oldest = header.height, execution.header_hash, oldest
@@ -288,13 +290,6 @@ class ChainStore(ChainReader):
         if self.trees.history_hash(Place(0, height)) != leaf_hash(raw):
             raise damaged(f"The history tree does not end with height {height}", REBUILD_CHAIN)
         self._oldest = self.trees.oldest_height
-
-
-def _exists(path: Path) -> bool:
-    try:
-        return path.exists()
-    except OSError as error:
-        raise os_failure("look at the folder 'chain'", error) from error
 
 
 def _tree_and_index_changes(chain: ChainReader, execution: Execution) -> Iterator[Change]:

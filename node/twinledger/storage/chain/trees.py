@@ -111,7 +111,7 @@ class ChainTrees:
         return record
 
     def replaced_keys(self, height: int) -> tuple[bytes, ...]:
-        """Returns the keys of the state whose values a block changed or removed, if still listed."""
+        """Returns the state keys whose values a block changed or removed, if still listed."""
         record = self._view.get(stale_key(height))
         stale = decode_list(record) if record is not None else ()
         return tuple([split_replaced(key)[0] for key in stale if is_replaced(key)])

@@ -213,6 +213,14 @@ class Database(View):
             raise os_failure(f"sync the folder {self._name}", error) from error
 
 
+def folder_exists(path: Path) -> bool:
+    """Returns whether a store's folder exists, or raises StorageFailure."""
+    try:
+        return path.exists()
+    except OSError as error:
+        raise os_failure(f"look at the folder '{path.name}'", error) from error
+
+
 def _translated(
     error: Exception, name: str, remedy: str, action: str
 ) -> LedgerError | StorageFailure:

@@ -61,7 +61,7 @@ from twinledger.storage.heads.book import HeadBook
 from twinledger.storage.heads.mark import HeadMark, NextSigner
 from twinledger.storage.log.store import LogStore
 from twinledger.storage.snapshots.files import SnapshotFolder
-from twinledger.storage.snapshots.format import described, first_seen
+from twinledger.storage.snapshots.format import first_visible_index, raft_snapshot
 from twinledger.storage.snapshots.set_certificates import complete_book, read_certificates
 from twinledger.storage.snapshots.switch import finish_switch, prepare_switch, swap_chain
 
@@ -244,7 +244,9 @@ class DataFolder:
         """Hides from consensus the entries that the newest snapshot replaces."""
         newest = self.snapshots.newest()
         if newest is not None:
-            log.compact(first_seen(newest.manifest, applied), described(newest.manifest))
+            log.compact(
+                first_visible_index(newest.manifest, applied), raft_snapshot(newest.manifest)
+            )
 
     def peer_memory(self) -> PeerMemory:
         """Returns this node's memory of the other nodes."""

@@ -29,7 +29,7 @@ OVERTAKEN_S: Final = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class PeerProgress:
     """A node's progress: its boot number, a committed height that it acknowledged, and a head.
 
     `signed_size` is the size of the newest head that it signed: 0 for none, None if it may not
@@ -46,7 +46,7 @@ class Shown:
 class PeerMemory:
     """The memory of one node. Used by one thread."""
 
-    def __init__(self, path: Path, progress: dict[NodeId, Shown]) -> None:
+    def __init__(self, path: Path, progress: dict[NodeId, PeerProgress]) -> None:
         """Use `open` instead."""
         self._path = path
         self._progress = progress
@@ -63,11 +63,11 @@ class PeerMemory:
             content = json.loads(path.read_bytes())
             if content["format"] != _FORMAT:
                 return cls(path, {})
-            return cls(path, {NodeId(n): Shown(**s) for n, s in content["nodes"].items()})
+            return cls(path, {NodeId(n): PeerProgress(**s) for n, s in content["nodes"].items()})
         except (OSError, ValueError, KeyError, TypeError, AttributeError):
             return cls(path, {})
 
-    def check(self, node: NodeId, progress: Shown) -> None:
+    def check(self, node: NodeId, progress: PeerProgress) -> None:
         """Compares a greeting with the remembered progress and remembers it, a new boot durably.
 
         Raises:
@@ -75,7 +75,7 @@ class PeerMemory:
                 the greeting. It is refused either way, and the node dials again.
             StorageFailure: the disk failed or is full.
         """
-        remembered = self._progress.get(node, Shown(0, 0))
+        remembered = self._progress.get(node, PeerProgress(0, 0))
         try:
             _check_no_less(node, progress, remembered)
         except LedgerError as error:
@@ -103,7 +103,7 @@ class PeerMemory:
         if remembered is not None and height > remembered.height:
             self._learn(node, replace(remembered, height=height))
 
-    def _learn(self, node: NodeId, progress: Shown) -> None:
+    def _learn(self, node: NodeId, progress: PeerProgress) -> None:
         self._progress[node], self._learned_s[node] = progress, time.monotonic()
 
     def save(self) -> None:
@@ -120,7 +120,7 @@ class PeerMemory:
         self._saved = dict(self._progress)
 
 
-def _check_no_less(node: NodeId, progress: Shown, remembered: Shown) -> None:
+def _check_no_less(node: NodeId, progress: PeerProgress, remembered: PeerProgress) -> None:
     if progress.boot < remembered.boot:
         raise LedgerError(
             Code.PEER_REGRESSED,

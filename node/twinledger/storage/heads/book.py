@@ -14,8 +14,8 @@ from typing import Final, Self
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.evidence import SignedHead
 from twinledger.storage.chain.records import after_prefix
-from twinledger.storage.disk.database import Database
-from twinledger.storage.disk.failure import damaged, os_failure
+from twinledger.storage.disk.database import Database, folder_exists
+from twinledger.storage.disk.failure import damaged
 from twinledger.storage.heads.records import (
     CHANGE_PREFIX,
     EVIDENCE_PREFIX,
@@ -60,7 +60,7 @@ class HeadBook:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
             StorageFailure: the disk failed or is full.
         """
-        if not _exists(path):
+        if not folder_exists(path):
             cls.create(path)
         book = cls(Database(path, MOVE_HEADS, cache_bytes=_CACHE_BYTES))
         try:
@@ -172,10 +172,3 @@ class HeadBook:
             except LedgerError as error:
                 detail = f"The book of heads is damaged at {key[:9].hex()} ({error.detail})"
                 raise damaged(detail, MOVE_HEADS) from error
-
-
-def _exists(path: Path) -> bool:
-    try:
-        return path.exists()
-    except OSError as error:
-        raise os_failure("look at the folder 'heads'", error) from error

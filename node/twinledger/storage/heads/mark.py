@@ -109,7 +109,7 @@ class HeadMark:
             raise damaged(f"The file {path.name} names no log") from error
 
     def advance(self, mark: SignedMark) -> None:
-        """Durably records the head that is about to be signed.
+        """Records the head that is about to be signed, durably.
 
         Raises:
             StorageFailure: the write failed; then nothing may be signed.

@@ -78,7 +78,7 @@ def entry_of(key: bytes, record: bytes) -> Entry:
         LedgerError: DATA_DAMAGED.
     """
     if len(key) != _INDEX.size or key[:1] != b"e":
-        raise damaged("A key of the log is none of an entry")
+        raise damaged("A key of the log is not an entry's key")
     return decode_entry(index_of(key), record)
 
 
@@ -150,5 +150,5 @@ def _with_checksum(content: bytes) -> bytes:
 def _without_checksum(record: bytes) -> bytes:
     content = record[:-_CHECKSUM_BYTES]
     if record != _with_checksum(content):
-        raise ValueError("the checksum is another")
+        raise ValueError("the checksum is wrong")
     return content

@@ -126,9 +126,9 @@ def take_snapshot(
         (),
     )
     earlier = _earlier(folder, chain)
-    writer = folder.making()
+    writer = folder.start_writing()
     for start, stop in _ranges(remembered(chain, height)):
-        following = writer.take_over(earlier, start[:1]) if start[:1] in _APPEND_ONLY else None
+        following = writer.reuse(earlier, start[:1]) if start[:1] in _APPEND_ONLY else None
         writer.write(chain.view.scan(following or start, stop))
     return writer.finish(manifest)
 

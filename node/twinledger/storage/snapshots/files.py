@@ -75,7 +75,9 @@ class SnapshotFiles:
         """
         chunk = _read(self.path / _name(number))
         if chunk_hash(chunk) != self.manifest.chunks[number]:
-            raise snapshot_invalid(f"chunk {number} of height {self.manifest.height} is another")
+            raise snapshot_invalid(
+                f"chunk {number} of height {self.manifest.height} has a wrong hash"
+            )
         return chunk
 
     def pairs(self) -> Iterator[Pair]:
@@ -130,7 +132,9 @@ class SnapshotFiles:
         if number >= len(self.manifest.chunks):
             raise snapshot_invalid(f"it has no chunk {number}")
         if chunk_hash(chunk) != self.manifest.chunks[number]:
-            raise snapshot_invalid(f"chunk {number} of height {self.manifest.height} is another")
+            raise snapshot_invalid(
+                f"chunk {number} of height {self.manifest.height} has a wrong hash"
+            )
         write_durably(self.path / _name(number), chunk)
 
 
@@ -138,13 +142,13 @@ class SnapshotWriter:
     """A snapshot that is being written."""
 
     def __init__(self, folder: "SnapshotFolder", path: Path) -> None:
-        """Use `SnapshotFolder.making` instead."""
+        """Use `SnapshotFolder.start_writing` instead."""
         self._folder = folder
         self._path = path
         self._kinds = bytearray()
         self._hashes = list[bytes]()
 
-    def take_over(self, earlier: SnapshotFiles | None, kind: bytes) -> bytes | None:
+    def reuse(self, earlier: SnapshotFiles | None, kind: bytes) -> bytes | None:
         """Reuses all chunks of a kind except the last from an earlier snapshot.
 
         Returns:
@@ -197,8 +201,8 @@ class SnapshotWriter:
 class SnapshotFolder:
     """The folder `snapshots` of a node."""
 
-    def __init__(self, path: Path, is_full: Callable[[], bool] = lambda: False) -> None:
-        """The folder is created on demand. `is_full` reports whether the disk is nearly full."""
+    def __init__(self, path: Path, is_full: Callable[[], bool] | None = None) -> None:
+        """Creates nothing yet. `is_full`, if given, reports whether the disk is nearly full."""
         self._path = path
         self._is_full = is_full
 
@@ -208,7 +212,7 @@ class SnapshotFolder:
         Raises:
             LedgerError: DISK_LOW.
         """
-        if self._is_full():
+        if self._is_full is not None and self._is_full():
             raise LedgerError(Code.DISK_LOW, "there is no room for a snapshot")
 
     def newest(self) -> SnapshotFiles | None:
@@ -252,13 +256,13 @@ class SnapshotFolder:
         """Returns whether a complete snapshot is marked as having a damaged chunk."""
         return (self._path_of(manifest) / _DAMAGED).exists()
 
-    def making(self) -> SnapshotWriter:
+    def start_writing(self) -> SnapshotWriter:
         """Begins to write a snapshot.
 
         Raises:
             StorageFailure: the disk failed or is full.
         """
-        self.drop_making()
+        self.drop_unfinished()
         path = self._path / "making"
         _make(path)
         return SnapshotWriter(self, path)
@@ -327,7 +331,7 @@ class SnapshotFolder:
     def _path_of(self, manifest: Manifest) -> Path:
         return self._path / f"{manifest.height:020d}-{manifest.id.hex()}"
 
-    def drop_making(self) -> None:
+    def drop_unfinished(self) -> None:
         """Deletes an unfinished snapshot that was being taken."""
         shutil.rmtree(self._path / "making", ignore_errors=True)
 
@@ -359,7 +363,7 @@ def _opened(path: Path) -> SnapshotFiles:
     """Opens a complete snapshot and checks that it is the one its folder is named after."""
     files = SnapshotFiles.open(path)
     if not path.name.endswith(f"-{files.manifest.id.hex()}"):
-        raise snapshot_invalid("its manifest is another")
+        raise snapshot_invalid("its manifest does not match its name")
     return files
 
 

@@ -187,7 +187,7 @@ def snapshot_invalid(detail: str) -> LedgerError:
     return LedgerError(Code.SNAPSHOT_INVALID, detail)
 
 
-def described(manifest: Manifest) -> Snapshot:
+def raft_snapshot(manifest: Manifest) -> Snapshot:
     """Returns the snapshot as consensus sees it. Its data is the snapshot's id.
 
     Raises:
@@ -205,12 +205,12 @@ def described(manifest: Manifest) -> Snapshot:
 def matches(snapshot: Snapshot, manifest: Manifest) -> bool:
     """Returns whether a manifest is the offered one, with the same position in the log."""
     try:
-        return described(manifest) == snapshot
+        return raft_snapshot(manifest) == snapshot
     except BadConfiguration:
         return False
 
 
-def first_seen(manifest: Manifest, applied: int) -> Index:
+def first_visible_index(manifest: Manifest, applied: int) -> Index:
     """Returns the first index of the log that consensus should see, given this snapshot.
 
     It is never after the next entry that the chain has to execute.

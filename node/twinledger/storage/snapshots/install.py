@@ -30,7 +30,7 @@ from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
     Change,
     Location,
-    UpdatePlace,
+    UpdateLocation,
     after_prefix,
     consortium_key,
     decode_block_updates,
@@ -90,7 +90,7 @@ def install_chain(
     files: SnapshotFiles,
     genesis_header: bytes,
     bodies: Bodies,
-    check_room: Callable[[], None] = lambda: None,
+    check_room: Callable[[], None] | None = None,
 ) -> None:
     """Builds a chain in a folder that does not exist yet. It is synced when this returns.
 
@@ -120,7 +120,7 @@ class _Installation:
         database: Database,
         manifest: Manifest,
         bodies: Bodies,
-        check_room: Callable[[], None],
+        check_room: Callable[[], None] | None,
     ) -> None:
         self._database = database
         self._manifest = manifest
@@ -139,7 +139,7 @@ class _Installation:
             raise snapshot_invalid("the consortium is not that of its header")
         self._build_state_tree(head)
         if load_configuration(self._chain).encode() != self._manifest.configuration:
-            raise snapshot_invalid("it names others who order than its state")
+            raise snapshot_invalid("its configuration does not match its state")
         self._build_twin_trees()
         self._write(self._updates_by_twin())
         self._write(self._histories())
@@ -152,7 +152,8 @@ class _Installation:
             self._put(batch)
 
     def _put(self, changes: Iterable[Change]) -> None:
-        self._check_room()
+        if self._check_room is not None:
+            self._check_room()
         self._database.write(changes, sync=False)
 
     def _checked(self, pairs: Iterable[Pair]) -> Iterator[Change]:
@@ -160,7 +161,7 @@ class _Installation:
         previous = b""
         for key, value in pairs:
             if key[:1] not in KINDS or key <= previous:
-                raise snapshot_invalid(f"the record {key[:64].hex()} has no place in it")
+                raise snapshot_invalid(f"the record {key[:64].hex()} is unknown or out of order")
             previous = key
             yield key, value
 
@@ -181,7 +182,7 @@ class _Installation:
             size += 1
         surplus = self._database.scan(consortium_key(size), after_prefix(CONSORTIUMS))
         if next(surplus, None) is not None:
-            raise snapshot_invalid("it has consortiums of blocks that there are not")
+            raise snapshot_invalid("it has consortiums of unknown blocks")
         manifest = self._manifest
         if size != manifest.height + 1 or parent != manifest.header_hash:
             raise snapshot_invalid(f"its headers do not lead to height {manifest.height}")
@@ -193,7 +194,7 @@ class _Installation:
         leaf = self._database.get(consortium_key(header.height))
         actual = previous if leaf is None else consortium_hash(leaf)
         if actual != header.consortium_hash:
-            raise snapshot_invalid(f"the consortium of height {header.height} is another")
+            raise snapshot_invalid(f"the consortium of height {header.height} is wrong")
 
     # State.
 
@@ -215,12 +216,12 @@ class _Installation:
             empty = Branch(EMPTY, 0)
             done = update_tree(self._pages, twin.twin_id, empty, twin.property_height, leaves)
             if (done.root if done else EMPTY) != twin.property_root:
-                raise snapshot_invalid(f"the properties of twin {twin.twin_id} are others")
+                raise snapshot_invalid(f"the properties of twin {twin.twin_id} are wrong")
             if done is not None:
                 self._put(_page_changes(done))
             leaf_count += len(leaves)
         if leaf_count != sum(1 for _ in self._state_of(TwinLeafKind)):
-            raise snapshot_invalid("it has properties of twins that there are not")
+            raise snapshot_invalid("it has properties of unknown twins")
 
     def _twins(self) -> Iterator[Twin]:
         for key, raw in self._chain.scan(TWINS):
@@ -259,7 +260,7 @@ class _Installation:
                 break
             receipts, refusals = decode_receipts(record)
             if tree_hash(receipts) != self._chain.header(expected).receipts_root:
-                raise snapshot_invalid(f"the receipts of height {expected} are others")
+                raise snapshot_invalid(f"the receipts of height {expected} are wrong")
             checked += 1
             without_effect = list[int]()
             for index, receipt in enumerate(map(Receipt.decode, receipts)):
@@ -269,7 +270,9 @@ class _Installation:
                     without_effect.append(index)
             refused = [each.index for each in decode_refusals(refusals)]
             if refused != without_effect[: len(refused)]:
-                raise snapshot_invalid(f"the refusals of height {expected} are of others")
+                raise snapshot_invalid(
+                    f"the refusals of height {expected} do not match its receipts"
+                )
         surplus = next(self._database.scan(receipts_key(window.stop), after_prefix(RECEIPTS)), None)
         if checked != len(window) or surplus is not None:
             raise snapshot_invalid(f"it lacks receipts of blocks from {window.start} on")
@@ -288,7 +291,7 @@ class _Installation:
             ]
             in_order = bool(updates) and order == sorted(set(order))
             if not in_order or encode_block_updates(updates) != record:
-                raise snapshot_invalid(f"the updates of height {height} are not in their form")
+                raise snapshot_invalid(f"the updates of height {height} are malformed")
             self._updates_listed += len(updates)
             for twin_id, location in updates:
                 yield update_change(twin_id, location)
@@ -310,11 +313,11 @@ class _Installation:
                     location.transaction_id, location.height, location.transaction_index
                 )
             if (version, head) != (twin.version, twin.history_head):
-                raise snapshot_invalid(f"the history of twin {twin.twin_id} is another")
+                raise snapshot_invalid(f"the history of twin {twin.twin_id} is wrong")
         if expected != self._updates_listed:
-            raise snapshot_invalid("it has updates of twins that there are not")
+            raise snapshot_invalid("it has updates of unknown twins")
 
-    def _next_head(self, twin_id: TwinId, head: bytes, location: UpdatePlace) -> bytes:
+    def _next_head(self, twin_id: TwinId, head: bytes, location: UpdateLocation) -> bytes:
         return next_head(
             head,
             twin_id,

@@ -33,7 +33,7 @@ def prepare_switch(
     folder: Path,
     genesis: bytes,
     files: SnapshotFiles,
-    check_room: Callable[[], None] = lambda: None,
+    check_room: Callable[[], None] | None = None,
 ) -> None:
     """Verifies the whole snapshot and builds its chain beside the current one.
 

@@ -128,7 +128,7 @@ def test_the_lowest_of_many_wrong_heights_comes_first(folder: Path) -> None:
     edit(folder, "chain", update_key("pump-3", 5), flipped(0))
     report = audit_folder(folder)
     assert report.findings.count == 3
-    assert found(report).record == "place of update 5 of twin 'pump-3'"
+    assert found(report).record == "location of update 5 of twin 'pump-3'"
 
 
 def test_a_surplus_record_is_found(folder: Path) -> None:
