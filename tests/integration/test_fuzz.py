@@ -81,7 +81,7 @@ class Target:
             "pool bytes": running.parts.pool.total_bytes,
             "submitters": len(running.parts.feed._waiters),
             "certified": len(running.parts.feed._certifiable),
-            "reads": MAX_SNAPSHOTS - running.resources.stores.chain._places._value,
+            "reads": MAX_SNAPSHOTS - running.resources.stores.chain._slots._value,
         }
 
 

@@ -83,20 +83,20 @@ def test_a_trace_agrees_with_the_naive_model(
 ) -> None:
     wanted = {edge for edge in edges if not names or edge.name in names}
     expected = naive_depths(wanted, "t0", direction, max_depth)
-    found = ask(Graph(edges), direction=direction, max_depth=max_depth, names=names)
-    assert list(found.depths.items()) == sorted(expected.items(), key=lambda item: item[::-1])
+    result = ask(Graph(edges), direction=direction, max_depth=max_depth, names=names)
+    assert list(result.depths.items()) == sorted(expected.items(), key=lambda item: item[::-1])
     inside = {edge for edge in wanted if edge.source in expected and edge.target in expected}
-    assert len(found.relationships) == len(inside)
-    assert set(found.relationships) == inside
-    assert found.truncated == leads_out(wanted, set(expected), direction)
+    assert len(result.relationships) == len(inside)
+    assert set(result.relationships) == inside
+    assert result.truncated == leads_out(wanted, set(expected), direction)
 
 
 @given(EDGES, st.integers(1, 8))
 def test_max_twins_keeps_the_nearest_twins(edges: set[Relationship], max_twins: int) -> None:
     whole = ask(Graph(edges))
-    found = ask(Graph(edges), max_twins=max_twins)
-    assert list(found.depths.items()) == list(whole.depths.items())[:max_twins]
-    assert found.truncated == (len(whole.depths) > max_twins)
+    result = ask(Graph(edges), max_twins=max_twins)
+    assert list(result.depths.items()) == list(whole.depths.items())[:max_twins]
+    assert result.truncated == (len(whole.depths) > max_twins)
 
 
 @given(EDGES, st.sampled_from(list(Direction)), st.integers(1, 8))
@@ -115,10 +115,10 @@ def chain(length: int) -> list[Relationship]:
 
 def test_a_small_neighbourhood_never_asks_for_the_rest_of_the_graph() -> None:
     graph = Graph(chain(300))
-    found = ask(graph, start="n00100", max_depth=2)
+    result = ask(graph, start="n00100", max_depth=2)
     assert graph.asked == ["n00100", "n00101", "n00102"]
-    assert found.depths == {"n00100": 0, "n00101": 1, "n00102": 2}
-    assert found.truncated
+    assert result.depths == {"n00100": 0, "n00101": 1, "n00102": 2}
+    assert result.truncated
 
 
 def test_a_chain_that_ends_at_the_last_level_is_not_truncated() -> None:

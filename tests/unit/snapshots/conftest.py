@@ -14,9 +14,9 @@ from twinledger.storage.snapshots.files import SnapshotFiles
 def snapshot_of(chain: Chain) -> SnapshotFiles:
     """Take one of a chain's newest height, into its own folder."""
     log, index = chain.stores.log, Index(chain.height)
-    place = Position(index, log.term(index), log.hash(index))
+    position = Position(index, log.term(index), log.hash(index))
     with chain.stores.chain.snapshot() as pinned:
-        return take_snapshot(chain.folder.snapshots, pinned, chain.genesis.chain_id, place)
+        return take_snapshot(chain.folder.snapshots, pinned, chain.genesis.chain_id, position)
 
 
 @pytest.fixture(scope="session")

@@ -1,4 +1,4 @@
-"""What a running node sends as its backup: bounded parts, to few at once."""
+"""A running node sends its backup in bounded parts, to a few callers at once."""
 
 import asyncio
 from pathlib import Path
@@ -44,8 +44,8 @@ def taken(chain: Chain, out: Path) -> int:
 
 
 def files_of(path: Path) -> dict[str, bytes]:
-    found = [each for each in path.rglob("*") if each.is_file()]
-    return {str(each.relative_to(path)): each.read_bytes() for each in found}
+    files = [each for each in path.rglob("*") if each.is_file()]
+    return {str(each.relative_to(path)): each.read_bytes() for each in files}
 
 
 def test_it_is_the_backup_of_the_stopped_node_file_by_file(tmp_path: Path) -> None:
@@ -132,9 +132,9 @@ def test_parts_are_bounded_and_end_where_it_was_committed_when_it_began(tmp_path
         chain.grow(20)
         return first + [part async for part in parts]
 
-    found = asyncio.run(run())
-    assert found[-1].height == 5
-    assert all(part.ByteSize() <= CHUNK_BYTES + 64 for part in found)
+    result = asyncio.run(run())
+    assert result[-1].height == 5
+    assert all(part.ByteSize() <= CHUNK_BYTES + 64 for part in result)
     chain.close()
 
 

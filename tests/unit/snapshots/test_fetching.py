@@ -60,9 +60,9 @@ def fetching(leader: Leader, path: Path, offer: SnapshotToInstall) -> SnapshotFe
     )
     disk = SimpleNamespace(free_bytes=1 << 40)
     folder = SimpleNamespace(snapshots=SnapshotFolder(path), disk=disk)
-    found = SnapshotFetcher(cast("Any", replica), cast("Any", folder), nothing, nothing)
-    found.offered(offer)
-    return found
+    built = SnapshotFetcher(cast("Any", replica), cast("Any", folder), nothing, nothing)
+    built.offered(offer)
+    return built
 
 
 @looped

@@ -99,7 +99,7 @@ def test_a_snapshot_takes_over_what_never_changes(tmp_path: Path) -> None:
     folder = SnapshotFolder(tmp_path / "snapshots")
     earlier = made(folder, 5)
     making = folder.start_writing()
-    following = making.take_over(earlier, b"h")
+    following = making.reuse(earlier, b"h")
     assert following == PAIRS[5][0]
     more = [*PAIRS, (b"h006", b"x")]
     making.write(pair for pair in more if pair[0] >= following)
@@ -122,7 +122,7 @@ def test_nothing_is_taken_over_from_a_snapshot_that_lost_a_chunk(
     with pytest.raises(LedgerError) as raised:
         earlier.served_chunk(damaged)
     assert raised.value.code is Code.SNAPSHOT_GONE
-    assert folder.start_writing().take_over(earlier, b"h") is None
+    assert folder.start_writing().reuse(earlier, b"h") is None
 
 
 def test_what_several_snapshots_have_is_fetched_once(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""A snapshot makes the chain that its records lead to, or is refused for what does not follow."""
+"""A snapshot is installed as a chain, or refused if any part does not follow from its head."""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
@@ -207,7 +207,7 @@ def test_chunks_that_are_cut_otherwise_are_refused() -> None:
 
 def written(folder: SnapshotFolder, pairs: Iterable[Pair], manifest: Manifest) -> SnapshotFiles:
     """Write a snapshot of any records."""
-    making = folder.making()
+    making = folder.start_writing()
     making.write(pairs)
     return making.finish(manifest)
 
@@ -237,10 +237,10 @@ def remade(taken: SnapshotFiles, folder: Path, change: Callable[[Records], None]
     return written(SnapshotFolder(folder / "snapshots"), sorted(records.items()), taken.manifest)
 
 
-def flip(key: bytes, place: int = -1) -> Callable[[Records], None]:
+def flip(key: bytes, offset: int = -1) -> Callable[[Records], None]:
     def change(records: Records) -> None:
         value = bytearray(records[key])
-        value[place] ^= 1
+        value[offset] ^= 1
         records[key] = bytes(value)
 
     return change
@@ -267,8 +267,8 @@ def updated(height: int, **changes: Any) -> Callable[[Records], None]:
 
     def change(records: Records) -> None:
         key = block_updates_key(height)
-        ((twin_id, place),) = decode_block_updates(height, records[key])
-        records[key] = encode_block_updates([(twin_id, place._replace(**changes))])
+        ((twin_id, location),) = decode_block_updates(height, records[key])
+        records[key] = encode_block_updates([(twin_id, location._replace(**changes))])
 
     return change
 
@@ -295,7 +295,7 @@ FLOW = b"sproperty/pump-3/reported/flow"
 
 
 @pytest.mark.parametrize(
-    ("change", "told"),
+    ("change", "message"),
     [
         (flip(header_key(0)), "header of height 0 does not follow"),
         (flip(header_key(60), 100), "header of height 61 does not follow"),
@@ -342,7 +342,7 @@ FLOW = b"sproperty/pump-3/reported/flow"
 )
 def test_what_does_not_follow_from_the_head_is_refused(
     change: Callable[[Records], None],
-    told: str,
+    message: str,
     grown: Chain,
     taken: SnapshotFiles,
     tmp_path: Path,
@@ -351,7 +351,7 @@ def test_what_does_not_follow_from_the_head_is_refused(
     with pytest.raises(LedgerError) as raised:
         installed(tmp_path / "chain", files, grown)
     assert raised.value.code is Code.SNAPSHOT_INVALID
-    assert told in raised.value.message
+    assert message in raised.value.message
 
 
 def test_a_manifest_that_names_other_nodes_to_order_is_refused(
@@ -359,7 +359,7 @@ def test_a_manifest_that_names_other_nodes_to_order_is_refused(
 ) -> None:
     others = replace(taken.manifest, configuration=Configuration((NodeId("thief"),)).encode())
     files = written(SnapshotFolder(tmp_path / "snapshots"), taken.pairs(), others)
-    with pytest.raises(LedgerError, match="others who order"):
+    with pytest.raises(LedgerError, match="configuration does not match"):
         installed(tmp_path / "chain", files, grown)
 
 
@@ -371,7 +371,7 @@ def test_a_chunk_that_is_not_the_manifest_s_is_refused(
     content = bytearray(path.read_bytes())
     content[1000] ^= 1
     path.write_bytes(content)
-    with pytest.raises(LedgerError, match="chunk 0 of height 120 is another"):
+    with pytest.raises(LedgerError, match="chunk 0 of height 120 has a wrong hash"):
         installed(tmp_path / "chain", files, grown)
 
 

@@ -1,4 +1,4 @@
-"""With a snapshot go the certificates of all changes of the witnesses: proofs lead through them."""
+"""The certificates of all witness changes accompany a snapshot, because proofs need them."""
 
 import shutil
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""A snapshot takes the place of log and chain as one step, wherever the power goes."""
+"""A snapshot replaces log and chain atomically, whenever the power fails."""
 
 import shutil
 from collections.abc import Callable
@@ -57,9 +57,9 @@ def state(path: Path) -> tuple[int, int, int, HardState]:
     """Height, first and last index, term and vote of a folder, opened as a node opens it."""
     chain = Chain.open(path)
     log = chain.stores.log
-    found = (chain.height, int(log.oldest), int(log.last_index()), log.hard_state)
+    observed = (chain.height, int(log.oldest), int(log.last_index()), log.hard_state)
     chain.close()
-    return found
+    return observed
 
 
 OLD = (20, 1, 20, VOTE)
@@ -133,8 +133,8 @@ def test_a_power_cut_between_log_and_marker_is_gone_on_from(
 ) -> None:
     commit_switch(behind, prepared(grown, taken, behind))
     marker = (behind / "log.marker").read_bytes()
-    place = Position(Index(120), Term(taken.manifest.term), taken.manifest.entry_hash)
-    LogStore.restart(behind / "log", behind / "log.marker", grown.genesis.chain_id, place)
+    position = Position(Index(120), Term(taken.manifest.term), taken.manifest.entry_hash)
+    LogStore.restart(behind / "log", behind / "log.marker", grown.genesis.chain_id, position)
     (behind / "log.marker").write_bytes(marker)
     assert state(behind) == NEW
 

@@ -1,4 +1,4 @@
-"""Snapshots are taken in time, old blocks go as it was set, and the disk gets its room back."""
+"""Snapshots are taken on time, old blocks are pruned as configured, and their space is freed."""
 
 import asyncio
 import shutil

@@ -64,7 +64,8 @@ def execution(
         tree=tree,
         consumed=tuple(Consumed(transaction_id(height, i), i) for i in range(transactions)),
         updates=tuple(
-            Update(TwinId(twin), version, 0, place) for place, (twin, version) in enumerate(updates)
+            Update(TwinId(twin), version, 0, position)
+            for position, (twin, version) in enumerate(updates)
         ),
     )
 

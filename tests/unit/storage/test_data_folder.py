@@ -1,4 +1,4 @@
-"""The folder: made once, opened by one process, refused when it is not what it says."""
+"""The data folder is created once, opened by one process, and refused if it is inconsistent."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""LevelDB's refusals become typed ones, and the first failed write is the last."""
+"""LevelDB's errors become typed errors, and no write follows a failed one."""
 
 import errno
 import subprocess
@@ -229,7 +229,7 @@ def test_a_snapshot_stays_as_it_was(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("start", "stop", "found"),
+    ("start", "stop", "expected"),
     [
         (b"a", b"z", b"e"),
         (b"c", b"e", b"c"),
@@ -241,12 +241,12 @@ def test_a_snapshot_stays_as_it_was(tmp_path: Path) -> None:
     ],
 )
 def test_the_last_key_of_a_range_is_found(
-    tmp_path: Path, start: bytes, stop: bytes, found: bytes | None
+    tmp_path: Path, start: bytes, stop: bytes, expected: bytes | None
 ) -> None:
     database = opened(tmp_path / "x", create=True)
     database.write([(b"a", b""), (b"c", b""), (b"e", b"")], sync=False)
-    assert database.last_key(start, stop) == found
-    assert database.snapshot().last_key(start, stop) == found
+    assert database.last_key(start, stop) == expected
+    assert database.snapshot().last_key(start, stop) == expected
     database.close()
 
 

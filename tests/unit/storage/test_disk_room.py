@@ -1,4 +1,4 @@
-"""The reserve: real blocks, given up on a full disk, never mistaken for free room."""
+"""The reserve is allocated, deleted on a full disk, and never counted as free space."""
 
 import errno
 import os

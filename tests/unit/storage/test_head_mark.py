@@ -29,9 +29,9 @@ def path(tmp_path: Path) -> Path:
 
 
 def opened(path: Path) -> HeadMark:
-    found = HeadMark.open(path)
-    assert found is not None
-    return found
+    opened = HeadMark.open(path)
+    assert opened is not None
+    return opened
 
 
 def advanced(path: Path, *marks: SignedMark) -> None:

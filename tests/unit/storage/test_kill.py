@@ -64,6 +64,6 @@ def test_what_a_killed_process_reported_is_there(tmp_path: Path, seed: int) -> N
     assert max(reported) - 1 <= applied <= node.log.last_index()
     assert node.chain.get(b"twin/counter") == applied.to_bytes(8, "big")
     updates = node.chain.updates("p", 0, applied + 1)
-    assert [place.version for place in updates] == [*range(1, applied + 1)]
+    assert [location.version for location in updates] == [*range(1, applied + 1)]
     assert all(node.chain.block(height).payload for height in range(1, applied + 1))
     node.close()

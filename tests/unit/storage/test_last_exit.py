@@ -1,4 +1,4 @@
-"""How a run ended is told in a file that needs no new room, and never stops a start."""
+"""A run's end is recorded in a file that needs no new space, and never prevents a start."""
 
 import errno
 import os
@@ -40,9 +40,9 @@ def test_the_file_never_grows(file: Path, character: str) -> None:
     size = file.stat().st_size
     write_last_exit(file, LastExit("X", character * 10_000, character * 10_000, 65, 1))
     assert file.stat().st_size == size
-    told = read_last_exit(file)
-    assert told is not None
-    assert len(told.sentence) >= 100
+    recorded = read_last_exit(file)
+    assert recorded is not None
+    assert len(recorded.sentence) >= 100
 
 
 @pytest.mark.parametrize("content", [b"", b"{", b"[]", b'{"code": "X"}', b"\xff", b"7"])

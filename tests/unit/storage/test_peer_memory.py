@@ -1,4 +1,4 @@
-"""What a node has shown it must always show; losing the memory makes nothing unsafe."""
+"""A node may never report less progress than before; losing the memory makes nothing unsafe."""
 
 import time
 from unittest.mock import patch
@@ -17,11 +17,11 @@ def memory(tmp_path):
     return PeerMemory.open(tmp_path / "peers.json")
 
 
-def refused(memory: PeerMemory, shown: PeerProgress) -> bool:
+def refused(memory: PeerMemory, progress: PeerProgress) -> bool:
     """Whether a greeting some seconds from now counts as that of a node that lost something."""
     try:
         with patch.object(time, "monotonic", return_value=time.monotonic() + OVERTAKEN_S):
-            memory.check(PEER, shown)
+            memory.check(PEER, progress)
     except LedgerError as error:
         return error.code is Code.PEER_REGRESSED
     return False

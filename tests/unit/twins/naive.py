@@ -1,4 +1,4 @@
-"""What docs/formats says of the trees of a state, computed from scratch and without our code."""
+"""The trees of a state as docs/formats defines them, computed from scratch without our code."""
 
 from collections.abc import Mapping
 from hashlib import sha256
@@ -23,17 +23,17 @@ def naive_twin_root(leaves: Mapping[bytes, tuple[bytes, bytes]]) -> bytes:
 
 def naive_leaves(state: Mapping[bytes, bytes], twin_id: str) -> dict[bytes, tuple[bytes, bytes]]:
     """The leaves of a twin's tree: their salts, and their records without them."""
-    found: dict[bytes, tuple[bytes, bytes]] = {}
+    leaves: dict[bytes, tuple[bytes, bytes]] = {}
     for key, raw in state.items():
         kind, _, rest = key.partition(b"/")
-        of, _, place = rest.partition(b"/")
+        of, _, suffix = rest.partition(b"/")
         if key.startswith(LEAVES) and of == twin_id.encode():
             value = decode(raw)
             assert isinstance(value, dict)
             salt = value.pop("salt")
             assert isinstance(salt, bytes)
-            found[b"relationship/" * (kind == b"relationship") + place] = salt, encode(value)
-    return found
+            leaves[b"relationship/" * (kind == b"relationship") + suffix] = salt, encode(value)
+    return leaves
 
 
 def naive_whole_root(state: Mapping[bytes, bytes]) -> bytes:

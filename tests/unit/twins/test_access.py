@@ -1,4 +1,4 @@
-"""Who may do what: every role, every operation, both members."""
+"""Access rights for every role and every operation, for both members."""
 
 import pytest
 

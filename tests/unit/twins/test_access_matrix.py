@@ -96,7 +96,7 @@ class NaiveModel:
         here = ""
         for segment in [None, *path.split("/")] if path else [None]:
             here = here if segment is None else f"{here}/{segment}".lstrip("/")
-            said = {
+            effects = {
                 rule.effect
                 for rule in self.rules
                 if rule.path == here
@@ -104,8 +104,8 @@ class NaiveModel:
                 and means(rule.subject.text, who)
                 and (rule.expires_at_us is None or rule.expires_at_us > NOW_US)
             }
-            if said:
-                answer = Effect.REVOKE not in said
+            if effects:
+                answer = Effect.REVOKE not in effects
         return answer
 
 

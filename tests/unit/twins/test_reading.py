@@ -58,8 +58,8 @@ def test_twins_are_listed_by_id_and_prefix(chain: Chain):
 
 
 def test_properties_are_ordered_by_section_and_path(chain: Chain):
-    found = [(p.section.value, p.path, p.value) for p in properties(chain.state, PUMP)]
-    assert found == [("desired", "c", 3), ("reported", "a/x", 2), ("reported", "b", 1)]
+    listed = [(p.section.value, p.path, p.value) for p in properties(chain.state, PUMP)]
+    assert listed == [("desired", "c", 3), ("reported", "a/x", 2), ("reported", "b", 1)]
 
 
 def test_relationships_are_those_that_go_out(chain: Chain):

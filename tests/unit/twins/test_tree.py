@@ -43,12 +43,12 @@ def reachable(tree: TwinPages, branch: Branch, prefix: bytes = b"") -> set[PageK
     if branch.hash == EMPTY:
         return set()
     key = PageKey(branch.height, prefix, b"pump")
-    found = {key}
+    keys_seen = {key}
     for slot, below in enumerate(tree.pages[key].subtrees[16:]):
         if len(below) == BRANCH_SIZE:
             branch = Branch(below[:32], int.from_bytes(below[32:], "big"))
-            found |= reachable(tree, branch, prefix + b"%x" % slot)
-    return found
+            keys_seen |= reachable(tree, branch, prefix + b"%x" % slot)
+    return keys_seen
 
 
 @given(batches)
@@ -94,16 +94,16 @@ def test_another_page_in_the_place_of_one_is_found_and_named():
         tree.proof(b"reported/7")
 
 
-SHOWN = TwinPages()
+DISCLOSED = TwinPages()
 MANY: Leaves = {b"reported/%d" % n: (bytes([n]) * 16, encode(n)) for n in range(200)}
-SHOWN.change(MANY)
-ROOT = SHOWN.root.hash
+DISCLOSED.change(MANY)
+ROOT = DISCLOSED.root.hash
 ALL = [TwinLeaf(key, *to) for key, to in MANY.items()]
 
 
 @pytest.mark.parametrize("leaf", ALL[:20])
 def test_a_leaf_is_proven_with_its_own_key_salt_and_record_alone(leaf: TwinLeaf):
-    proof = SHOWN.proof(leaf.key)
+    proof = DISCLOSED.proof(leaf.key)
     verify_leaf(ROOT, leaf, proof)
     wrong = [
         leaf._replace(key=b"desired/1"),
@@ -125,7 +125,7 @@ def test_a_leaf_is_proven_with_its_own_key_salt_and_record_alone(leaf: TwinLeaf)
 def test_what_is_not_there_is_proven_absent_by_either_end():
     ends = set()
     for n in range(200, 400):
-        proof = SHOWN.proof(key := b"reported/%d" % n)
+        proof = DISCLOSED.proof(key := b"reported/%d" % n)
         verify_no_leaf(ROOT, key, proof)
         ends.add(proof.end)
         with refused(Code.PROOF_INVALID):
@@ -169,8 +169,8 @@ def test_a_twins_leaf_is_no_leaf_of_the_state():
 
 
 def test_the_salt_is_the_hash_of_the_page():
-    told = sha256(b"twinledger/v1/twin-salt\0" + b"t" * 16 + b"\0\0\1\2" + b"reported/x")
-    assert leaf_salt(b"t" * 16, 258, b"reported/x") == told.digest()[:16]
+    digest = sha256(b"twinledger/v1/twin-salt\0" + b"t" * 16 + b"\0\0\1\2" + b"reported/x")
+    assert leaf_salt(b"t" * 16, 258, b"reported/x") == digest.digest()[:16]
     salts = {
         leaf_salt(salt, index, key)
         for salt in (bytes(16), b"t" * 16)

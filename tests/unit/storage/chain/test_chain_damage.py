@@ -1,4 +1,4 @@
-"""A damaged chain is found, and is rebuilt from the log when the operator takes it away."""
+"""A damaged chain is detected, and is rebuilt from the log once the operator removes it."""
 
 import shutil
 from collections.abc import Callable
@@ -45,10 +45,10 @@ def test_an_undamaged_chain_opens(folder: Path) -> None:
 
 
 @pytest.mark.parametrize("pattern", ["*.log", "MANIFEST-*", "CURRENT"])
-@pytest.mark.parametrize("place", [0.0, 0.02, 0.5, 0.98])
-def test_one_flipped_bit_is_found_at_start(folder: Path, pattern: str, place: float) -> None:
+@pytest.mark.parametrize("fraction", [0.0, 0.02, 0.5, 0.98])
+def test_one_flipped_bit_is_found_at_start(folder: Path, pattern: str, fraction: float) -> None:
     path = newest(folder / "chain", pattern)
-    flip_bit(path, int(path.stat().st_size * place))
+    flip_bit(path, int(path.stat().st_size * fraction))
     refused(folder)
 
 
@@ -74,7 +74,7 @@ def test_a_deleted_log_file_takes_the_chain_back_as_a_whole(folder: Path) -> Non
     assert node.chain.applied_height == 29
     for height in range(30, 60):
         node.execute({b"twin/p": bytes(300)}, [("p", height)])
-    assert [place.version for place in node.chain.updates("p", 0, 100)] == list(range(1, 60))
+    assert [location.version for location in node.chain.updates("p", 0, 100)] == list(range(1, 60))
     node.close()
 
 
@@ -126,7 +126,7 @@ def removed(key: bytes) -> Edit:
 
 
 @pytest.mark.parametrize(
-    ("edit", "told"),
+    ("edit", "message"),
     [
         (edited_header(parent_hash=bytes(32)), "does not follow its parent"),
         (edited_header(height=58), "does not follow its parent"),
@@ -141,7 +141,7 @@ def removed(key: bytes) -> Edit:
     ],
 )
 def test_a_chain_that_leveldb_finds_whole_is_still_checked(
-    folder: Path, edit: Edit, told: str
+    folder: Path, edit: Edit, message: str
 ) -> None:
     database = plyvel.DB(str(folder / "chain"))
     edit(database)
@@ -149,7 +149,7 @@ def test_a_chain_that_leveldb_finds_whole_is_still_checked(
     with pytest.raises(LedgerError) as raised:
         Node(folder)
     assert raised.value.code is Code.DATA_DAMAGED
-    assert told in raised.value.message
+    assert message in raised.value.message
 
 
 @pytest.mark.parametrize("record", [b"", b"\0\0\0\x05other", b"\0\0\0", b"\xff\xff\xff\xffx"])

@@ -1,4 +1,4 @@
-"""What execution and the services rely on: blocks, state and indexes, all of one height."""
+"""The reads that execution and the services rely on: blocks, state and indexes at one height."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -123,9 +123,9 @@ def test_the_updates_of_a_twin_are_found_in_order_and_by_page(node: Node) -> Non
     node.commit({}, [("p", 1), ("pump", 1), ("p", 2)])
     for version in range(3, 300):
         node.commit({}, [("p", version)])
-    places = node.chain.updates("p", 0, 1000)
-    assert [place.version for place in places] == list(range(1, 300))
-    assert places[:3] == (
+    locations = node.chain.updates("p", 0, 1000)
+    assert [location.version for location in locations] == list(range(1, 300))
+    assert locations[:3] == (
         UpdateLocation(1, 1, 0, 0, transaction_id(1, 0)),
         UpdateLocation(2, 1, 0, 2, transaction_id(1, 0)),
         UpdateLocation(3, 2, 0, 0, transaction_id(2, 0)),

@@ -1,4 +1,4 @@
-"""Both Merkle trees on disk: what they prove, for how long, and what a damaged one leads to."""
+"""Both Merkle trees on disk: their proofs, their pruning, and the effects of damage."""
 
 import random
 from collections.abc import Callable, Iterator
@@ -169,10 +169,10 @@ def test_the_history_of_the_headers_is_proven_at_any_size(node: Node) -> None:
     assert roots == [tree_hash(headers[:size]) for size in range(22)]
     for size in range(1, 22):
         for height in range(size):
-            way = proofs.inclusion(height, size)
-            verify_inclusion(roots[size], size, height, headers[height], way)
-            way = proofs.consistency(height + 1, size)
-            verify_consistency(roots[height + 1], height + 1, roots[size], size, way)
+            audit_path = proofs.inclusion(height, size)
+            verify_inclusion(roots[size], size, height, headers[height], audit_path)
+            audit_path = proofs.consistency(height + 1, size)
+            verify_consistency(roots[height + 1], height + 1, roots[size], size, audit_path)
     node.close()
 
 
@@ -255,7 +255,7 @@ ROOT_PAGE = page_key(PageKey(5, b""))
 
 
 @pytest.mark.parametrize(
-    ("edit", "told"),
+    ("edit", "message"),
     [
         (removed(ROOT_PAGE), "page '' of height 5 is missing"),
         (put(ROOT_PAGE, b"short"), "page '' of height 5 is not readable"),
@@ -266,9 +266,11 @@ ROOT_PAGE = page_key(PageKey(5, b""))
         (removed(OLDEST_KEY), "not readable"),
     ],
 )
-def test_a_tree_that_is_not_the_heads_is_found_at_start(node: Node, edit: Edit, told: str) -> None:
+def test_a_tree_that_is_not_the_heads_is_found_at_start(
+    node: Node, edit: Edit, message: str
+) -> None:
     folder = damaged_after(node, edit)
-    with pytest.raises(LedgerError, match=told) as raised:
+    with pytest.raises(LedgerError, match=message) as raised:
         Node(folder)
     assert raised.value.code is Code.DATA_DAMAGED
     assert "move the folder 'chain' out" in raised.value.next_step
@@ -292,7 +294,7 @@ def below(database: plyvel.DB) -> bytes:
 
 
 @pytest.mark.parametrize(
-    ("edit", "told"),
+    ("edit", "message"),
     [
         (lambda database: database.delete(below(database)), "is missing"),
         (lambda database: database.put(below(database), EMPTY_PAGE.encode()), "is another"),
@@ -300,9 +302,9 @@ def below(database: plyvel.DB) -> bytes:
         (removed(STATE_PREFIX + b"twin/7"), "height 5 does not match its root"),
     ],
 )
-def test_damage_below_the_root_is_found_on_proving(node: Node, edit: Edit, told: str) -> None:
+def test_damage_below_the_root_is_found_on_proving(node: Node, edit: Edit, message: str) -> None:
     damaged = Node(damaged_after(node, edit))
-    with pytest.raises(LedgerError, match=told) as raised:
+    with pytest.raises(LedgerError, match=message) as raised:
         [ChainProofs(damaged.chain).state(b"twin/%d" % n, 5) for n in range(30)]
     assert raised.value.code is Code.DATA_DAMAGED
     damaged.close()

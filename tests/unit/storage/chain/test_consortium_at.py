@@ -18,8 +18,10 @@ def test_the_consortium_of_every_height_is_found(tmp_path: Path) -> None:
     chain.grow(5)
     chain.configuration()
 
-    found = [Consortium.decode(chain.stores.chain.consortium_at(height)) for height in range(13)]
-    assert [consortium.set_number for consortium in found] == [0] * 6 + [1] * 6 + [2]
+    consortiums = [
+        Consortium.decode(chain.stores.chain.consortium_at(height)) for height in range(13)
+    ]
+    assert [consortium.set_number for consortium in consortiums] == [0] * 6 + [1] * 6 + [2]
     with pytest.raises(LedgerError) as raised:
         chain.stores.chain.consortium_at(13)
     assert raised.value.code is Code.BLOCK_NOT_FOUND

@@ -1,4 +1,4 @@
-"""What can still be proven when old blocks are gone from the disk, and what is said of the rest."""
+"""The proofs that remain possible after old blocks are pruned, and the errors for the rest."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -48,8 +48,8 @@ def proving(chain: Chain) -> Proving:
     root = ChainProofs(chain.stores.chain).history_root(chain.height + 1)
     head = Checkpoint(origin_of(chain.genesis.chain_id), chain.height + 1, root)
     signed = cosign(witness_key("utility"), witnesses.witnesses[0].name, head, 1_795_000_000)
-    found = certify(witnesses, head, [signed])
-    heads: Any = SimpleNamespace(certificate=found)
+    certificate = certify(witnesses, head, [signed])
+    heads: Any = SimpleNamespace(certificate=certificate)
     paths = ChangePaths(
         chain.stores.heads, chain.genesis.body, partial(find_endorsement, chain.stores.chain)
     )
@@ -79,14 +79,14 @@ def oldest(chain: Chain) -> int:
 def test_a_passport_still_proves_count_and_order_and_marks_what_is_gone(
     chain: Chain, whole: Chain
 ) -> None:
-    found, complete = (told(each, passport())["updates"] for each in (chain, whole))
-    assert [each["version"] for each in found] == list(range(1, len(complete) + 1))
-    for mine, other in zip(found, complete, strict=True):
+    pruned, complete = (told(each, passport())["updates"] for each in (chain, whole))
+    assert [each["version"] for each in pruned] == list(range(1, len(complete) + 1))
+    for mine, other in zip(pruned, complete, strict=True):
         assert mine["pruned"] == (mine["height"] < oldest(chain))
         assert not other["pruned"]
-        told_alike = ("version", "height", "transaction_id")
-        assert [mine[name] for name in told_alike] == [other[name] for name in told_alike]
-    assert {each["pruned"] for each in found} == {True, False}
+        same_fields = ("version", "height", "transaction_id")
+        assert [mine[name] for name in same_fields] == [other[name] for name in same_fields]
+    assert {each["pruned"] for each in pruned} == {True, False}
 
 
 def test_a_passport_with_what_is_gone_says_so_in_words(chain: Chain) -> None:

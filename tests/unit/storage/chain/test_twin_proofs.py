@@ -144,11 +144,11 @@ def check_height(ledger: Ledger, proofs: ChainProofs, height: int) -> None:
     assert ledger.root(height) == naive_whole_root(ledger.states[height])
     for twin_id in [*map(TwinId, TWINS), TwinId("ghost")]:
         state, key = ledger.states[height], b"twin/" + twin_id.encode()
-        (value, proof), shown = proofs.twin(twin_id, height)
+        (value, proof), disclosed = proofs.twin(twin_id, height)
         assert value == state.get(key)
         if value is None:
             verify_absence(ledger.root(height), key, proof)
-            assert shown == ()
+            assert disclosed == ()
             assert proofs.twin_property(twin_id, b"reported/x", height) == (
                 (None, proof),
                 None,
@@ -157,23 +157,23 @@ def check_height(ledger: Ledger, proofs: ChainProofs, height: int) -> None:
             continue
         verify_presence(ledger.root(height), key, value, proof)
         root = Twin.decode(twin_id, value).property_root
-        verify_leaves(root, shown)
+        verify_leaves(root, disclosed)
         leaves = naive_leaves(state, twin_id)
-        assert [leaf.key for leaf in shown] == sorted(leaves)
-        assert {leaf.key: (leaf.salt, leaf.record) for leaf in shown} == leaves
+        assert [leaf.key for leaf in disclosed] == sorted(leaves)
+        assert {leaf.key: (leaf.salt, leaf.record) for leaf in disclosed} == leaves
         for unknown in UNKNOWN_KEYS:
             with refused(Code.BAD_REQUEST):
                 proofs.twin_property(twin_id, unknown, height)
         for asked in KEYS:
-            twin, leaf, way = proofs.twin_property(twin_id, asked, height)
+            twin, leaf, leaf_proof = proofs.twin_property(twin_id, asked, height)
             assert twin == (value, proof)
-            assert way is not None
+            assert leaf_proof is not None
             if leaf is None:
                 assert asked not in leaves
-                verify_no_leaf(root, asked, way)
+                verify_no_leaf(root, asked, leaf_proof)
             else:
                 assert leaf == TwinLeaf(asked, *leaves[asked])
-                verify_leaf(root, leaf, way)
+                verify_leaf(root, leaf, leaf_proof)
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -304,10 +304,10 @@ def edited(ledger: Ledger, edit: Edit) -> ChainProofs:
 def test_a_damaged_record_is_found_on_proving(ledger: Ledger, edit: Edit, height: int) -> None:
     ledger.commit([create("a", *[set_(f"p{n}", n) for n in range(40)])])
     ledger.commit([update("a", set_("p7", 8))])
-    proofs, told = edited(ledger, edit), f"properties of a at height {height}"
-    with refused(Code.DATA_DAMAGED, told):
+    proofs, message = edited(ledger, edit), f"properties of a at height {height}"
+    with refused(Code.DATA_DAMAGED, message):
         proofs.twin(TwinId("a"), height)
-    with refused(Code.DATA_DAMAGED, told):
+    with refused(Code.DATA_DAMAGED, message):
         proofs.twin_property(TwinId("a"), b"reported/p7", height)
 
 

@@ -1,8 +1,8 @@
-"""Two stores behind one face: the simulated disk, and the log on LevelDB.
+"""Two stores behind one interface: the simulated disk, and the log on LevelDB.
 
-The face has verbs for what a node does and for what befalls its disk; the cases of this folder are
-written once, against it. A store is written, suffers something, and is then opened as a node that
-starts opens it.
+The interface has methods for a node's actions and for faults of its disk. The cases of this folder
+are written once, against it. A store is written, suffers a fault, and is then opened as a starting
+node opens it.
 """
 
 import shutil
@@ -54,9 +54,11 @@ class Store(ABC):
         reader = self.reader
         index = reader.last_index() if after is None else Index(after)
         previous, made = reader.hash(index), list[Entry]()
-        for place in range(index + 1, index + 1 + count):
-            payload = b"%d of term %d; " % (place, term) * 8
-            made.append(make_entry(previous, Index(place), Term(term), EntryKind.BLOCK, payload))
+        for entry_index in range(index + 1, index + 1 + count):
+            payload = b"%d of term %d; " % (entry_index, term) * 8
+            made.append(
+                make_entry(previous, Index(entry_index), Term(term), EntryKind.BLOCK, payload)
+            )
             previous = made[-1].hash
         return tuple(made)
 
@@ -235,9 +237,9 @@ class OnLevelDB(Store):
         payload = self.reader.entries(Index(index), Index(index + 1), 1 << 20)[0].payload
         self.close()
         for path in sorted((self._folder / "log").glob("*.log")):
-            place = path.read_bytes().find(payload)
-            if place >= 0:
-                flip_bit(path, place + 5)
+            offset = path.read_bytes().find(payload)
+            if offset >= 0:
+                flip_bit(path, offset + 5)
                 return
         raise AssertionError(f"entry {index} is in no file")
 

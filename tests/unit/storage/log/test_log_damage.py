@@ -1,4 +1,4 @@
-"""Whatever the disk loses or changes below what was acknowledged is found at start."""
+"""Any loss or change of acknowledged entries on the disk is detected at start."""
 
 import shutil
 from collections.abc import Callable
@@ -50,10 +50,10 @@ def test_an_undamaged_log_opens(folder: Path) -> None:
 
 
 @pytest.mark.parametrize("pattern", ["*.log", "*.ldb", "MANIFEST-*", "CURRENT"])
-@pytest.mark.parametrize("place", [0.0, 0.02, 0.5, 0.98])
-def test_one_flipped_bit_is_found(folder: Path, pattern: str, place: float) -> None:
+@pytest.mark.parametrize("fraction", [0.0, 0.02, 0.5, 0.98])
+def test_one_flipped_bit_is_found(folder: Path, pattern: str, fraction: float) -> None:
     path = newest(folder / "log", pattern)
-    flip_bit(path, int(path.stat().st_size * place))
+    flip_bit(path, int(path.stat().st_size * fraction))
     refused(folder)
 
 
@@ -194,7 +194,7 @@ def short_anchor(database: plyvel.DB) -> None:
 
 
 @pytest.mark.parametrize(
-    ("edit", "told"),
+    ("edit", "message"),
     [
         (changed_payload, "index 41 does not match its hash"),
         (removed_entry, "no entry at index 41"),
@@ -213,12 +213,12 @@ def short_anchor(database: plyvel.DB) -> None:
     ],
 )
 def test_a_store_that_leveldb_finds_whole_is_still_checked(
-    folder: Path, edit: Edit, told: str
+    folder: Path, edit: Edit, message: str
 ) -> None:
     database = plyvel.DB(str(folder / "log"))
     edit(database)
     database.close()
-    assert told in refused(folder)
+    assert message in refused(folder)
 
 
 def test_an_entry_lost_while_the_node_runs_is_found_on_reading(folder: Path) -> None:

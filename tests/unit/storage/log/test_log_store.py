@@ -1,4 +1,4 @@
-"""What the core and the driver rely on; any store of a log must pass this."""
+"""The behaviour that the core and the driver rely on. Any store of a log must pass this."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -201,9 +201,9 @@ def test_a_log_of_another_chain_is_refused(tmp_path: Path) -> None:
 
 
 def stand_in(log: LogStore, index: int) -> Snapshot:
-    place = Index(index)
+    last_index = Index(index)
     configuration = Configuration((NodeId("a"),))
-    return Snapshot(place, log.term(place), log.hash(place), configuration, b"")
+    return Snapshot(last_index, log.term(last_index), log.hash(last_index), configuration, b"")
 
 
 def test_what_is_compacted_is_hidden_from_consensus_and_still_there(log: LogStore) -> None:
@@ -246,9 +246,9 @@ def test_a_log_that_begins_again_keeps_term_and_vote(log: LogStore, tmp_path: Pa
     append(log, 50, term=2)
     log.write(persist(hard_state=vote(7, "b")))
     log.close()
-    place = Position(Index(90), Term(3), bytes(32))
+    position = Position(Index(90), Term(3), bytes(32))
     for _ in range(2):
-        LogStore.restart(tmp_path / "log", tmp_path / "log.marker", GENESIS_HASH, place)
+        LogStore.restart(tmp_path / "log", tmp_path / "log.marker", GENESIS_HASH, position)
     log = open_log(tmp_path)
     assert (log.oldest, log.first_index(), log.last_index()) == (91, 91, 90)
     assert (log.hard_state, log.commit) == (vote(7, "b"), 90)

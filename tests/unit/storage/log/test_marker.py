@@ -1,4 +1,4 @@
-"""The witness beside the log: two slots, the newer whole one counts."""
+"""The log's marker: two slots, of which the newer intact one counts."""
 
 import errno
 import os
