@@ -1,12 +1,13 @@
 """The `twinledger` command.
 
-What it is for: everything an operator, a developer or an auditor does from a shell, each with
-`--json` for programs and a sentence with a next step when it fails.
-What it never does: anything that the SDK, the devnet or the node cannot do without it; nothing
-imports it. It loads nothing before it is needed: a verb's module is imported when that verb runs,
-and says which extra to install when a part is missing.
+It offers everything that an operator, a developer or an auditor does from a shell. Every command
+has `--json` for programs, and fails with a sentence and a next step.
 
-Read in this order: ``__main__`` (the entry), ``verbs`` (which there are), ``lazy_group`` (how they
-are found), ``failures`` (how errors leave), ``options`` and ``connection`` (how a command finds its
-node and its identity), ``output`` and ``rendering`` (what it prints), then any verb.
+A command parses arguments, calls the SDK, ``maintenance`` or the devnet, and prints. It holds no
+logic that others need, and nothing imports this package. A command's module is imported only when
+the command runs; if a library is missing, the error names the extra to install.
+
+Read in this order: ``__main__`` (the entry point), ``commands`` (the table of commands), ``shell``
+(what all commands share), then any topic: ``twins``, ``transactions``, ``consortium``, ``nodes``,
+``local``, ``verify``.
 """

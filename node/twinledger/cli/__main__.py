@@ -1,4 +1,4 @@
-"""The entry: `twinledger ...`, and `python -m twinledger.cli ...`."""
+"""The entry point of `twinledger ...` and `python -m twinledger.cli ...`."""
 
 import os
 
@@ -7,8 +7,8 @@ from twinledger.cli.commands import root
 
 def main() -> None:
     """Runs the command line; exits 0 on success, 1 on failure, 2 when it was used wrongly."""
-    # gRPC writes to standard error itself, where a node's lines are JSON and ours are sentences;
-    # what matters of it comes back as errors.
+    # Silence gRPC's own logging, which would mix with a node's JSON lines and with our messages on
+    # standard error. Its relevant failures reach us as errors anyway.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     root(prog_name="twinledger")
 

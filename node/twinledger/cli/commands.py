@@ -1,4 +1,4 @@
-"""Which commands there are, where they are found, and which extra each needs."""
+"""The table of top-level commands, each with its module and the extra that it needs."""
 
 import click
 
@@ -26,7 +26,7 @@ COMMANDS = {
         f"{_HERE}.consortium.genesis", "genesis", "client", "Make and read genesis files."
     ),
     "node": LazyCommand(
-        f"{_HERE}.nodes.commands", "node", "client", "Make, run and look at a node."
+        f"{_HERE}.nodes.commands", "node", "client", "Create, run and inspect a node."
     ),
     "devnet": LazyCommand(
         f"{_HERE}.local.devnet", "devnet", "node", "A local consortium of real processes."

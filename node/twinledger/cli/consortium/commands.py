@@ -64,29 +64,32 @@ def join() -> None:
 @click.option("--peer-address", required=True, metavar="HOST:PORT", help="For other nodes.")
 @click.option("--client-address", required=True, metavar="HOST:PORT", help="For clients.")
 @click.option("--admin", default="admin", show_default=True, help="Its first admin's name.")
-@click.option("--identity", type=FILE, help="The key file of an admin that there is already.")
+@click.option("--identity", type=FILE, help="The key file of an existing admin.")
 @click.option(
     "--valid-days",
     type=click.IntRange(1, 36_500),
     default=730,
     show_default=True,
-    help="How long the node's certificate counts.",
+    help="How long the node's certificate is valid.",
 )
 @sealed_option
 @json_option
 def init(folder: Path, identity: Path | None, sealed: bool, as_json: bool, **about: Any) -> None:
-    """Makes a member's keys, and the join file to hand over.
+    """Creates a member's keys and its join file.
 
-    The folder gets MEMBER.ADMIN.key, the node's keys in keys/, and join.json. Only join.json leaves
-    it: founders add it to the genesis file (`genesis add`), a member of a running consortium
-    proposes it (`consortium propose admit`). Later the folder becomes the node's (`node init`).
+    The folder gets MEMBER.ADMIN.key, the node's keys in keys/, and join.json. Hand over only
+    join.json: founders add it to the genesis file (`genesis add`), or a member of a running
+    consortium proposes it (`consortium propose admit`). Later the folder becomes the node's (`node
+    init`).
     """
     new = NewMember(**about)
     admin = Identity.load(identity, ask_passphrase) if identity else None
-    made = make_join(folder, new, new_passphrase(folder, sealed), admin)
+    join_file = make_join(folder, new, new_passphrase(folder, sealed), admin)
     file = folder / JOIN_FILE
     if as_json:
-        print_json({"join_file": str(file), "member": made.member.name, "node_id": new.node_id})
+        print_json(
+            {"join_file": str(file), "member": join_file.member.name, "node_id": new.node_id}
+        )
     else:
         click.echo(f"Made {file}. Hand it over; keep everything else in {folder} to yourself.")
 
@@ -101,18 +104,18 @@ def show(as_json: bool, connection: Connection) -> None:
         return await ledger.consortium(allow_uncertified=True), ledger.chain_id
 
     now, chain_id = connection.run(work)
-    found = now.consortium
+    current = now.consortium
     if as_json:
-        about = {"chain_id": chain_id.hex(), "name": found.name, "height": now.height}
-        print_json({**about, **_json(found), "basis": basis_json(now)})
+        about = {"chain_id": chain_id.hex(), "name": current.name, "height": now.height}
+        print_json({**about, **_json(current), "basis": basis_json(now)})
         return
     print_basis(now)
-    click.echo(f"{found.name}, chain {chain_id.hex()}, at height {now.height}")
+    click.echo(f"{current.name}, chain {chain_id.hex()}, at height {now.height}")
     print_table(
         ("MEMBER", "NODE", "PEER ADDRESS", "CLIENT ADDRESS", "VOTER", "CERTIFICATE UNTIL"),
-        [row for member in found.members for row in _rows(member)],
+        [row for member in current.members for row in _rows(member)],
     )
-    for member in found.members:
+    for member in current.members:
         for node in member.nodes:
             if node.disqualified:
                 click.echo(
@@ -128,8 +131,8 @@ def show(as_json: bool, connection: Connection) -> None:
 def profile(out: Path, as_json: bool, connection: Connection) -> None:
     """Writes a fresh profile: the nodes as the ledger has them now, with their certificates.
 
-    For clients whose profile is old, and for a node that was away while others changed their
-    certificates (`node run --peers`). It says what the node that was asked says.
+    For clients whose profile is outdated, and for a node that was down while others changed their
+    certificates (`node run --peers`). The content comes from the node that answers.
     """
 
     async def work(ledger: Ledger) -> Profile:
@@ -145,7 +148,7 @@ def profile(out: Path, as_json: bool, connection: Connection) -> None:
 
 
 def _rows(member: Member) -> list[tuple[object, ...]]:
-    """A member's nodes; a member without one is one all the same."""
+    """Returns a row for each of a member's nodes, or one row for a member without a node."""
     return [
         (
             member.name,
@@ -159,7 +162,7 @@ def _rows(member: Member) -> list[tuple[object, ...]]:
     ] or [(member.name, *("-",) * 5)]
 
 
-def _json(found: Consortium) -> dict[str, object]:
+def _json(current: Consortium) -> dict[str, object]:
     return {
         "members": [
             {
@@ -183,6 +186,6 @@ def _json(found: Consortium) -> dict[str, object]:
                     for node in member.nodes
                 ],
             }
-            for member in found.members
+            for member in current.members
         ],
     }

@@ -1,4 +1,4 @@
-"""`twinledger genesis`: where a chain begins."""
+"""`twinledger genesis`: creates, signs and reads the file that a chain begins with."""
 
 import time
 from collections.abc import Iterable, Mapping
@@ -34,10 +34,10 @@ twinledger genesis check genesis.json
 
 @click.group(cls=ExampledGroup, example=_EXAMPLE)
 def genesis() -> None:
-    """Makes, signs and reads genesis files.
+    """Creates, signs and reads genesis files.
 
-    One founder begins the file and adds every founder's join file (`consortium join init` makes
-    it). Then the file goes round: each reads it (`show`), signs it (`sign`), hands it on.
+    One founder creates the file and adds every founder's join file (from `consortium join init`).
+    Then each founder in turn reads it (`show`), signs it (`sign`) and passes it on.
     """
 
 
@@ -50,7 +50,7 @@ def genesis() -> None:
 def create(
     file: Path, name: str, limits: tuple[str, ...], rules: tuple[str, ...], as_json: bool
 ) -> None:
-    """Begins a genesis file without members."""
+    """Creates a genesis file without members."""
     raw = begin_draft(
         name,
         time.time_ns() // 1000,
@@ -69,15 +69,15 @@ def create(
 @click.argument("join_file", type=FILE)
 @json_option
 def add(file: Path, join_file: Path, as_json: bool) -> None:
-    """Adds a founding member; refused as soon as anybody has signed."""
+    """Adds a founding member; refused once a member has signed."""
     join = read_join_file(join_file)
     raw = add_member(read_file(file, Code.GENESIS_INVALID), join)
     replace_file(file, raw)
-    found = Genesis.parse(raw)
+    parsed = Genesis.parse(raw)
     if as_json:
-        print_json(_json(found))
+        print_json(_json(parsed))
     else:
-        click.echo(f"Added {join.member.name}; the chain id would now be {found.chain_id.hex()}.")
+        click.echo(f"Added {join.member.name}; the chain id would now be {parsed.chain_id.hex()}.")
 
 
 @genesis.command(example="twinledger genesis sign genesis.json --identity utility.admin.key")
@@ -85,46 +85,46 @@ def add(file: Path, join_file: Path, as_json: bool) -> None:
 @click.option("--identity", "key", type=FILE, required=True, help="The key file of an admin.")
 @json_option
 def sign(file: Path, key: Path, as_json: bool) -> None:
-    """Signs a genesis file for a member. Read it before: `genesis show` tells all it says."""
-    found = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
+    """Signs a genesis file for a member. Read it first with `genesis show`."""
+    parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
     identity = Identity.load(key, ask_passphrase)
-    signed = found.signed_by(Signer(IdentityName(identity.name), identity.key))
+    signed = parsed.signed_by(Signer(IdentityName(identity.name), identity.key))
     replace_file(file, signed.raw)
     if as_json:
         print_json(_json(signed))
     else:
         click.echo(f"{identity.name} signed chain {signed.chain_id.hex()}.")
-        _tell_missing(signed)
+        _print_missing(signed)
 
 
 @genesis.command(example="twinledger genesis show genesis.json")
 @click.argument("file", type=FILE)
 @json_option
 def show(file: Path, as_json: bool) -> None:
-    """Shows all that a genesis file says: chain id, members, nodes, limits, rules, signatures."""
-    found = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
+    """Shows a genesis file in full: chain id, members, nodes, limits, rules, signatures."""
+    parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
     if as_json:
-        print_json(_json(found))
+        print_json(_json(parsed))
     else:
-        _print(found)
+        _print(parsed)
 
 
 @genesis.command(example="twinledger genesis check genesis.json")
 @click.argument("file", type=FILE)
 @json_option
 def check(file: Path, as_json: bool) -> None:
-    """Checks that every member signed; says who did and who did not, and then exits 1."""
-    found = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
+    """Lists who has signed a genesis file, and exits 1 unless every member has."""
+    parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
     if not as_json:
         print_table(
             ("MEMBER", "SIGNED BY"),
-            [(member.name, _signers(found, member.name)) for member in found.members],
+            [(member.name, _signers(parsed, member.name)) for member in parsed.members],
         )
-    found.require_signed()
+    parsed.require_signed()
     if as_json:
-        print_json(_json(found))
+        print_json(_json(parsed))
     else:
-        click.echo(f"Every member signed chain {found.chain_id.hex()}.")
+        click.echo(f"Every member signed chain {parsed.chain_id.hex()}.")
 
 
 @genesis.command(
@@ -135,53 +135,53 @@ def check(file: Path, as_json: bool) -> None:
 @click.option("--key", type=FILE, help="The key file that the profile names to sign with.")
 @json_option
 def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
-    """Writes the profile of the founding nodes: whom a client trusts, by their certificates.
+    """Writes a client profile that trusts the founding nodes by their certificates.
 
-    It is as good as the genesis file: check the chain id first.
+    The profile is only as trustworthy as the genesis file: check the chain id first.
     """
-    found = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
-    found.require_signed()
-    made = replace(Profile.of_genesis(found), key=key.resolve() if key else None)
-    write_new_file(out, made.to_toml().encode())
+    parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
+    parsed.require_signed()
+    founding = replace(Profile.of_genesis(parsed), key=key.resolve() if key else None)
+    write_new_file(out, founding.to_toml().encode())
     if as_json:
-        print_json({"profile": str(out), "chain_id": found.chain_id.hex()})
+        print_json({"profile": str(out), "chain_id": parsed.chain_id.hex()})
     else:
-        click.echo(f"Wrote {out}, for chain {found.chain_id.hex()}.")
+        click.echo(f"Wrote {out}, for chain {parsed.chain_id.hex()}.")
 
 
 def _numbers(
-    texts: Iterable[str], ranges: Mapping[str, tuple[int, int]], what: str
+    texts: Iterable[str], ranges: Mapping[str, tuple[int, int]], kind: str
 ) -> dict[str, int]:
-    found = {}
+    numbers = {}
     for text in texts:
         name, _, number = text.partition("=")
         if name not in ranges or not number.isdecimal():
-            known = ", ".join(ranges)
-            raise LedgerError(Code.BAD_REQUEST, f"{text!r} is no {what}=N; there are {known}")
-        found[name] = int(number)
-    return found
+            names = ", ".join(ranges)
+            raise LedgerError(Code.BAD_REQUEST, f"{text!r} is no {kind}=N; there are {names}")
+        numbers[name] = int(number)
+    return numbers
 
 
-def _signers(found: Genesis, member: str) -> str | None:
-    of_member = [line.name for line in found.signatures if line.name.startswith(f"{member}/")]
+def _signers(parsed: Genesis, member: str) -> str | None:
+    of_member = [line.name for line in parsed.signatures if line.name.startswith(f"{member}/")]
     return ", ".join(of_member) or None
 
 
-def _tell_missing(found: Genesis) -> None:
-    if found.unsigned:
-        click.echo(f"Not yet signed by: {', '.join(found.unsigned)}.")
+def _print_missing(parsed: Genesis) -> None:
+    if parsed.unsigned:
+        click.echo(f"Not yet signed by: {', '.join(parsed.unsigned)}.")
     else:
         click.echo("Every member has signed.")
 
 
-def _print(found: Genesis) -> None:
+def _print(parsed: Genesis) -> None:
     print_fields(
         [
-            ("chain id", found.chain_id.hex()),
-            ("name", found.name),
-            ("time", time_text(found.time_us)),
-            *asdict(found.limits).items(),
-            *asdict(found.consortium.rules).items(),
+            ("chain id", parsed.chain_id.hex()),
+            ("name", parsed.name),
+            ("time", time_text(parsed.time_us)),
+            *asdict(parsed.limits).items(),
+            *asdict(parsed.consortium.rules).items(),
         ]
     )
     click.echo()
@@ -194,31 +194,31 @@ def _print(found: Genesis) -> None:
                 node.node_id,
                 node.peer_address,
                 node.client_address,
-                _signers(found, member.name),
+                _signers(parsed, member.name),
             )
-            for member in found.members
+            for member in parsed.members
             for node in member.nodes
         ],
     )
 
 
-def _json(found: Genesis) -> dict[str, Any]:
+def _json(parsed: Genesis) -> dict[str, Any]:
     return {
-        "chain_id": found.chain_id.hex(),
-        "name": found.name,
-        "time_us": found.time_us,
-        "limits": asdict(found.limits),
-        "rules": asdict(found.consortium.rules),
+        "chain_id": parsed.chain_id.hex(),
+        "name": parsed.name,
+        "time_us": parsed.time_us,
+        "limits": asdict(parsed.limits),
+        "rules": asdict(parsed.consortium.rules),
         "members": [
             {
                 "name": member.name,
                 "admins": {admin.name: admin.public_key.hex() for admin in member.admins},
                 "nodes": [_node_json(node) for node in member.nodes],
             }
-            for member in found.members
+            for member in parsed.members
         ],
-        "signed_by": [line.name for line in found.signatures],
-        "not_signed": list(found.unsigned),
+        "signed_by": [line.name for line in parsed.signatures],
+        "not_signed": list(parsed.unsigned),
     }
 
 

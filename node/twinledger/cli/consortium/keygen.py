@@ -17,18 +17,18 @@ from twinledger.client import Identity
 @sealed_option
 @json_option
 def keygen(identity: str, out: Path | None, sealed: bool, as_json: bool) -> None:
-    """Makes a key for an identity and writes it to a file that only you can read.
+    """Creates a key for an identity and writes it to a file that only you can read.
 
-    Hand the public key to an admin of the member, who admits the identity with it; the key proof is
-    needed when that becomes an admin itself. A file that exists is never overwritten.
+    Give the public key to an admin of the member, who admits the identity with it. The key proof is
+    needed too if the identity is to be an admin. An existing file is never overwritten.
     """
-    made = Identity.generate(identity)
+    created = Identity.generate(identity)
     out = out or Path(f"{identity.replace('/', '.')}.key")
-    made.save(out, new_passphrase(out, sealed))
+    created.save(out, new_passphrase(out, sealed))
     fields = {
-        "identity": made.name,
-        "public_key": made.public_key.hex(),
-        "key_proof": made.key_proof.hex(),
+        "identity": created.name,
+        "public_key": created.public_key.hex(),
+        "key_proof": created.key_proof.hex(),
         "file": str(out),
     }
     if as_json:

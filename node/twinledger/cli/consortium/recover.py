@@ -40,20 +40,20 @@ _CONFIG = click.option(
 )
 
 
-_JUDGE = click.option(
+_DATA = click.option(
     "--data",
     type=DIRECTORY,
-    help="A survivor's data folder: it knows which ids and keys were used before.",
+    help="A survivor's data folder: to check for reused ids and keys.",
 )
 
 
 @click.group(cls=ExampledGroup, example=_EXAMPLE)
 def recover() -> None:
-    """Goes on after so many nodes are lost for good that no quorum is left.
+    """Continues the ledger after so many nodes are lost for good that no quorum is left.
 
-    Offline. A certificate quorum of the members signs one file; it opens a new epoch with fresh
-    nodes and keys, from the newest certified head that a survivor has. The drill stands in
-    docs/operations/quorum-loss.md.
+    It works offline. A certificate quorum of the members signs one file, which opens a new epoch
+    with fresh nodes and keys, starting from the newest certified head that a surviving node has.
+    The procedure is in docs/operations/quorum-loss.md.
     """
 
 
@@ -67,17 +67,17 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
 @click.option("--identity", type=FILE, help="Sign as an admin of its member, not with its log key.")
 @json_option
 def statement(config: Path, out: Path, identity: Path | None, as_json: bool) -> None:
-    """Writes what a survivor says of itself: its log's end, and the newest heads it has."""
+    """Writes a surviving node's signed statement: the end of its log and its newest heads."""
     from twinledger.maintenance.recovery import make_statement
 
     admin = Identity.load(identity, ask_passphrase) if identity else None
     with storage_errors():
-        made = make_statement(config, admin, ask_passphrase)
-    write_new_file(out, made.raw)
+        signed = make_statement(config, admin, ask_passphrase)
+    write_new_file(out, signed.raw)
     if as_json:
-        print_json(statement_json(made))
+        print_json(statement_json(signed))
     else:
-        print_statement(made)
+        print_statement(signed)
         click.echo(f"Wrote {out}. Hand it to whoever drafts the recovery.")
 
 
@@ -96,18 +96,18 @@ twinledger consortium recover draft recovery.json --config utility-1/node.toml \
 def draft_file(
     file: Path, config: Path, statements: tuple[Path, ...], joins: tuple[Path, ...], as_json: bool
 ) -> None:
-    """Drafts the recovery file, from the survivor that has the newest certified head.
+    """Drafts the recovery file from the survivor that has the newest certified head.
 
-    Every survivor's statement goes in, and the join file of every member that brings a fresh node
-    (`consortium join init`, with the admin's key that there is).
+    Give every survivor's statement, and the join file of every member that brings a fresh node
+    (made by `consortium join init --identity` with the existing admin's key).
     """
     from twinledger.maintenance.recovery import make_draft
 
     signed = [SignedStatement.parse(read_file(each, Code.STATEMENT_INVALID)) for each in statements]
     with storage_errors():
-        made = make_draft(config, signed, [read_join_file(each) for each in joins])
-    write_new_file(file, made.raw)
-    _tell(made, as_json)
+        recovery = make_draft(config, signed, [read_join_file(each) for each in joins])
+    write_new_file(file, recovery.raw)
+    _print(recovery, as_json)
 
 
 @recover.command(example="twinledger consortium recover add recovery.json maker-1.statement")
@@ -115,10 +115,10 @@ def draft_file(
 @click.argument("part", type=FILE)
 @json_option
 def add(file: Path, part: Path, as_json: bool) -> None:
-    """Adds a survivor's statement or a member's join file; refused once somebody has signed."""
+    """Adds a survivor's statement or a member's join file; refused once a member has signed."""
     after = with_part(read_recovery(file), part)
     replace_file(file, after.raw)
-    _tell(after, as_json)
+    _print(after, as_json)
 
 
 @recover.command(
@@ -126,46 +126,46 @@ def add(file: Path, part: Path, as_json: bool) -> None:
 )
 @click.argument("file", type=FILE)
 @click.option("--identity", "key", type=FILE, required=True, help="The key file of an admin.")
-@_JUDGE
+@_DATA
 @json_option
 def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
-    """Signs a recovery for a member. Read it before: `show` tells all that it says.
+    """Signs a recovery for a member. Read it first with `show`.
 
-    Name a survivor's data folder if you have one: with a node whose id or key is dead the file is
-    good for nothing, and only a ledger can tell.
+    Give a survivor's data folder if you have one: a recovery that reuses a node id or a key is
+    useless, and only the ledger can reveal that.
 
-    A member signs one recovery of an epoch and never another: two signatures convict it.
+    A member must sign only one recovery of an epoch: two signatures are evidence against it.
     """
-    found = read_recovery(file)
-    if signatures_missing(found) <= 0:
+    recovery = read_recovery(file)
+    if signatures_missing(recovery) <= 0:
         raise LedgerError(Code.RECOVERY_SEALED)
-    _check_unused(found, data)
-    signed = with_signature(found, Identity.load(key, ask_passphrase))
+    _check_unused(recovery, data)
+    signed = with_signature(recovery, Identity.load(key, ask_passphrase))
     replace_file(file, signed.raw)
-    _tell(signed, as_json)
+    _print(signed, as_json)
 
 
 @recover.command(example="twinledger consortium recover show recovery.json")
 @click.argument("file", type=FILE)
 @json_option
 def show(file: Path, as_json: bool) -> None:
-    """Shows all that a recovery file says, after checking that its parts are right."""
-    _tell(read_recovery(file), as_json)
+    """Shows a recovery file in full, after checking its parts."""
+    _print(read_recovery(file), as_json)
 
 
 @recover.command(example="twinledger consortium recover check recovery.json")
 @click.argument("file", type=FILE)
-@_JUDGE
+@_DATA
 @json_option
 def check(file: Path, data: Path | None, as_json: bool) -> None:
     """Checks that a recovery is complete, and exits 1 when it is not."""
-    found = read_recovery(file)
-    _check_unused(found, data)
-    check_complete(found)
+    recovery = read_recovery(file)
+    _check_unused(recovery, data)
+    check_complete(recovery)
     if as_json:
-        print_json(recovery_json(found, 0))
+        print_json(recovery_json(recovery, 0))
     else:
-        click.echo(f"Complete. Recovery {found.id.hex()} opens epoch {found.epoch}.")
+        click.echo(f"Complete. Recovery {recovery.id.hex()} opens epoch {recovery.epoch}.")
 
 
 @recover.command(
@@ -174,11 +174,11 @@ twinledger consortium recover apply recovery.json --dir utility --genesis genesi
 """
 )
 @click.argument("file", type=FILE)
-@click.option("--dir", "folder", type=DIRECTORY, required=True, help="What `join init` made.")
+@click.option("--dir", "folder", type=DIRECTORY, required=True, help="The folder from `join init`.")
 @click.option("--genesis", type=FILE, required=True, help="The genesis file.")
 @click.option("--data", type=DIRECTORY, help="A survivor's data folder, which stays as it is.")
-@click.option("--listen-client", metavar="HOST:PORT", help="Where to listen, if elsewhere.")
-@click.option("--listen-peer", metavar="HOST:PORT", help="The same for other nodes.")
+@click.option("--listen-client", metavar="HOST:PORT", help="[default: the recorded address]")
+@click.option("--listen-peer", metavar="HOST:PORT", help="[default: the recorded address]")
 @json_option
 def apply(
     file: Path,
@@ -189,21 +189,23 @@ def apply(
     listen_peer: str | None,
     as_json: bool,
 ) -> None:
-    """Makes the fresh node of a member ready to run in the new epoch.
+    """Prepares a member's fresh node to run in the new epoch.
 
-    With a survivor's data folder, its log up to the fork is taken over. At least one node needs one
-    that has the fork; the others come on by what that one sends them.
+    With a survivor's data folder, its log up to the fork is copied. At least one node needs such a
+    folder that contains the fork; the others catch up from that node.
     """
     from twinledger.maintenance.recovery import make_folder
 
-    found = read_recovery(file)
+    recovery = read_recovery(file)
     with storage_errors():
-        made = make_folder(found, folder, genesis, data, (listen_client, listen_peer))
+        fresh = make_folder(recovery, folder, genesis, data, (listen_client, listen_peer))
     if as_json:
-        print_json({"config": str(made.config), "node_id": made.node_id, "log_height": made.height})
+        print_json(
+            {"config": str(fresh.config), "node_id": fresh.node_id, "log_height": fresh.height}
+        )
     else:
-        click.echo(f"Made {folder}: its log ends at height {made.height}.")
-        click.echo(f"Next: twinledger node run --config {made.config}")
+        click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
+        click.echo(f"Next: twinledger node run --config {fresh.config}")
 
 
 @recover.command(example="twinledger consortium recover profile recovery.json --out profile.toml")
@@ -212,13 +214,15 @@ def apply(
 @click.option("--key", type=FILE, help="The key file that the profile names to sign with.")
 @json_option
 def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
-    """Writes the profile of the fresh nodes: whom a client trusts from now on."""
-    found = read_recovery(file)
-    write_new_file(out, profile_of(found, key).to_toml().encode())
+    """Writes a client profile that trusts the fresh nodes."""
+    recovery = read_recovery(file)
+    write_new_file(out, profile_of(recovery, key).to_toml().encode())
     if as_json:
-        print_json({"profile": str(out), "chain_id": found.chain_id.hex(), "epoch": found.epoch})
+        print_json(
+            {"profile": str(out), "chain_id": recovery.chain_id.hex(), "epoch": recovery.epoch}
+        )
     else:
-        click.echo(f"Wrote {out}, for epoch {found.epoch} of chain {found.chain_id.hex()}.")
+        click.echo(f"Wrote {out}, for epoch {recovery.epoch} of chain {recovery.chain_id.hex()}.")
 
 
 @recover.command(example="twinledger consortium recover compare recovery.json other.json")
@@ -226,7 +230,7 @@ def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
 @click.argument("other", type=FILE)
 @json_option
 def compare(file: Path, other: Path, as_json: bool) -> None:
-    """Names the members that signed two recoveries of one epoch, and then exits 1."""
+    """Names the members that signed two recoveries of one epoch, and exits 1 if there are any."""
     one, two = read_recovery(file), read_recovery(other)
     both = double_signers((one, at_fork(one).consortium), (two, at_fork(two).consortium))
     if both:
@@ -237,64 +241,64 @@ def compare(file: Path, other: Path, as_json: bool) -> None:
         click.echo("No member signed both.")
 
 
-def _check_unused(found: RecoveryFile, data: Path | None) -> None:
+def _check_unused(recovery: RecoveryFile, data: Path | None) -> None:
     if data is not None:
         from twinledger.maintenance.recovery import check_unused
 
         with storage_errors():
-            check_unused(found, data)
+            check_unused(recovery, data)
 
 
-def _tell(found: RecoveryFile, as_json: bool) -> None:
-    left = signatures_missing(found)
+def _print(recovery: RecoveryFile, as_json: bool) -> None:
+    left = signatures_missing(recovery)
     if as_json:
-        print_json(recovery_json(found, left))
+        print_json(recovery_json(recovery, left))
     else:
-        print_recovery(found, left)
+        print_recovery(recovery, left)
 
 
-def statement_json(made: SignedStatement) -> dict[str, Any]:
-    """A statement for programs."""
-    said = made.statement
+def statement_json(signed: SignedStatement) -> dict[str, Any]:
+    """Returns a statement as a JSON object."""
+    stated = signed.statement
     return {
-        "chain_id": said.chain_id.hex(),
-        "epoch": said.epoch,
-        "member": said.member,
-        "node_id": said.node_id,
-        "log_height": said.log_height,
-        "committed_height": said.committed_height,
-        "signed": _head_json(said.signed),
-        "certified": _head_json(said.certified),
-        "signed_by": [line.name for line in made.file.lines],
+        "chain_id": stated.chain_id.hex(),
+        "epoch": stated.epoch,
+        "member": stated.member,
+        "node_id": stated.node_id,
+        "log_height": stated.log_height,
+        "committed_height": stated.committed_height,
+        "signed": _head_json(stated.signed),
+        "certified": _head_json(stated.certified),
+        "signed_by": [line.name for line in signed.file.lines],
     }
 
 
-def print_statement(made: SignedStatement) -> None:
-    """A statement for people."""
-    said = made.statement
+def print_statement(signed: SignedStatement) -> None:
+    """Prints a statement for a person."""
+    stated = signed.statement
     print_fields(
         [
-            ("node", f"{said.node_id} of {said.member}"),
-            ("chain id", said.chain_id.hex()),
-            ("epoch that ended", said.epoch),
-            ("log ends at height", said.log_height),
-            ("committed up to height", said.committed_height),
-            ("newest head signed", _head_text(said.signed)),
-            ("newest head certified", _head_text(said.certified)),
+            ("node", f"{stated.node_id} of {stated.member}"),
+            ("chain id", stated.chain_id.hex()),
+            ("epoch that ended", stated.epoch),
+            ("log ends at height", stated.log_height),
+            ("committed up to height", stated.committed_height),
+            ("newest head signed", _head_text(stated.signed)),
+            ("newest head certified", _head_text(stated.certified)),
         ]
     )
 
 
-def recovery_json(found: RecoveryFile, left: int) -> dict[str, Any]:
-    """A recovery file for programs; `left` members must still sign."""
-    lost = found.may_be_lost
+def recovery_json(recovery: RecoveryFile, left: int) -> dict[str, Any]:
+    """Returns a recovery file as a JSON object; `left` members must still sign."""
+    lost = recovery.may_be_lost
     return {
-        "recovery_id": found.id.hex(),
-        "chain_id": found.chain_id.hex(),
-        "epoch": found.epoch,
-        "fork": {"height": found.fork.height, "root": found.fork.root.hex()},
+        "recovery_id": recovery.id.hex(),
+        "chain_id": recovery.chain_id.hex(),
+        "epoch": recovery.epoch,
+        "fork": {"height": recovery.fork.height, "root": recovery.fork.root.hex()},
         "may_be_lost": {"first": lost[0], "last": lost[-1]} if lost else None,
-        "statements": [statement_json(each) for each in found.statements],
+        "statements": [statement_json(each) for each in recovery.statements],
         "nodes": [
             {
                 "member": join.member.name,
@@ -302,25 +306,25 @@ def recovery_json(found: RecoveryFile, left: int) -> dict[str, Any]:
                 "peer_address": node.peer_address,
                 "client_address": node.client_address,
             }
-            for join in found.members
+            for join in recovery.members
             for node in join.member.nodes
         ],
-        "signed_by": list(found.signed_by),
+        "signed_by": list(recovery.signed_by),
         "signatures_missing": left,
     }
 
 
-def print_recovery(found: RecoveryFile, left: int) -> None:
-    """A recovery file for people."""
-    lost = found.may_be_lost
+def print_recovery(recovery: RecoveryFile, left: int) -> None:
+    """Prints a recovery file for a person."""
+    lost = recovery.may_be_lost
     print_fields(
         [
-            ("recovery id", found.id.hex()),
-            ("chain id", found.chain_id.hex()),
-            ("opens epoch", found.epoch),
-            ("goes on from height", found.fork.height),
+            ("recovery id", recovery.id.hex()),
+            ("chain id", recovery.chain_id.hex()),
+            ("opens epoch", recovery.epoch),
+            ("goes on from height", recovery.fork.height),
             ("may be lost", f"heights {lost[0]} to {lost[-1]}" if lost else "nothing is known of"),
-            ("signed by", ", ".join(found.signed_by) or "nobody"),
+            ("signed by", ", ".join(recovery.signed_by) or "nobody"),
             ("must still sign", f"{left} members" if left else "nobody: it is complete"),
         ]
     )
@@ -329,14 +333,14 @@ def print_recovery(found: RecoveryFile, left: int) -> None:
         ("SURVIVOR", "MEMBER", "LOG", "COMMITTED", "SIGNED", "CERTIFIED"),
         [
             (
-                said.node_id,
-                said.member,
-                said.log_height,
-                said.committed_height,
-                _height(said.signed),
-                _height(said.certified),
+                stated.node_id,
+                stated.member,
+                stated.log_height,
+                stated.committed_height,
+                _height(stated.signed),
+                _height(stated.certified),
             )
-            for said in (each.statement for each in found.statements)
+            for stated in (each.statement for each in recovery.statements)
         ],
     )
     click.echo()
@@ -344,7 +348,7 @@ def print_recovery(found: RecoveryFile, left: int) -> None:
         ("MEMBER", "FRESH NODE", "PEER ADDRESS", "CLIENT ADDRESS"),
         [
             (join.member.name, node.node_id, node.peer_address, node.client_address)
-            for join in found.members
+            for join in recovery.members
             for node in join.member.nodes
         ],
     )

@@ -1,4 +1,4 @@
-"""Plans and proposals for people and for programs."""
+"""Renders plans and proposals as text and as JSON."""
 
 from collections.abc import Collection
 from dataclasses import asdict
@@ -18,7 +18,7 @@ from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.rules import default_quorum
 
-_SAID: Final = {
+_OUTCOMES: Final = {
     "PROPOSED": (
         "Proposal {} is made, with your approval. Others vote: consortium vote {} --approve, or"
         " --reject"
@@ -31,24 +31,24 @@ _SAID: Final = {
 
 
 def receipt_text(receipt: TransactionReceipt) -> str:
-    """What became of a proposal or a vote, in a sentence."""
+    """Returns a sentence with the outcome of a proposal or a vote."""
     (event,) = receipt.events
-    return f"{_SAID[event.kind].format(event.subject, event.subject)} (block {receipt.height})"
+    return f"{_OUTCOMES[event.kind].format(event.subject, event.subject)} (block {receipt.height})"
 
 
 def change_text(change: Change) -> str:
-    """A change in a line, as it is typed."""
+    """Returns a change on one line, as it is typed."""
     values = map(_value_text, change_json(change).values())
     return " ".join(text for text in values if text != "-")
 
 
 def print_basis(now: ConsortiumState) -> None:
-    """On standard error, what an answer or a vote rests on."""
+    """Prints to standard error which height and which nodes an answer or a vote is based on."""
     click.echo(f"{now.basis[0].upper()}{now.basis[1:]}.", err=True)
 
 
 def basis_json(now: ConsortiumState) -> dict[str, Any]:
-    """What an answer rests on."""
+    """Returns the height and the nodes that an answer is based on, as JSON."""
     return {
         "height": now.height,
         "certified": not now.reported_by,
@@ -57,7 +57,7 @@ def basis_json(now: ConsortiumState) -> dict[str, Any]:
 
 
 def change_json(change: Change) -> dict[str, Any]:
-    """A change; of a join file the member's name and node."""
+    """Returns a change as JSON; a join file is reduced to its member and node."""
     if isinstance(change, AdmitMember):
         member = JoinFile.parse(change.join_file).member
         (node,) = member.nodes
@@ -66,7 +66,7 @@ def change_json(change: Change) -> dict[str, Any]:
 
 
 def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
-    """A plan: before and after, who is needed, and what would stop."""
+    """Returns a plan as JSON: before and after, the approvals needed, and the risks."""
     return {
         "plan": planned.hash.hex(),
         "ground": planned.ground.hex(),
@@ -98,7 +98,7 @@ def _side_json(consortium: Consortium, answering: Collection[NodeId]) -> dict[st
 
 
 def print_plan(planned: Plan, answering: Collection[NodeId]) -> None:
-    """A plan as a table of before and after."""
+    """Prints a plan as a table of before and after."""
     before, after = _side_json(planned.before, answering), _side_json(planned.after, answering)
     print_fields(
         [
@@ -129,7 +129,7 @@ def _text(value: Any) -> str:
 
 
 def proposal_json(proposal: Proposal) -> dict[str, Any]:
-    """A proposal as the ledger has it."""
+    """Returns a proposal as JSON."""
     return {
         "number": proposal.number,
         "status": proposal.status.value,
@@ -144,7 +144,7 @@ def proposal_json(proposal: Proposal) -> dict[str, Any]:
 
 
 def plan_warnings(change: Change) -> list[str]:
-    """What may stop the consortium though the quorums bear it."""
+    """Returns the risks of a change that have nothing to do with quorums."""
     match change:
         case ChangeProtocol(version, height) if version not in KNOWN_VERSIONS:
             stops = f"every node that runs it stops before height {height}"
@@ -154,7 +154,7 @@ def plan_warnings(change: Change) -> list[str]:
 
 
 def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
-    """Warn if too few nodes certify a change or order after it, or might never certify again."""
+    """Returns warnings if too few nodes could certify a change, or order or certify after it."""
     warnings = []
     able, needed = planned.certifying(answering)
     if able < needed:
@@ -184,7 +184,7 @@ def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
 def replacement_warnings(
     consortium: Consortium, old: NodeId, new: NodeId, answering: Collection[NodeId]
 ) -> list[str]:
-    """Warn if a replacement needs one of its two nodes because others do not answer."""
+    """Returns warnings if a replacement needs one of its two nodes because others are down."""
     quorums, warnings = Quorums.of(consortium), []
     others = set(answering) - {old, new}
     if old in answering and len(others.intersection(quorums.nodes)) < quorums.ordering:
@@ -206,7 +206,7 @@ def _value_text(value: Any) -> str:
     return str(value)
 
 
-def _standing(proposal: Proposal, ground: bytes, time_us: int) -> str:
+def _status_text(proposal: Proposal, ground: bytes, time_us: int) -> str:
     if proposal.status is Status.OPEN and time_us > proposal.expires_at_us:
         return "expired"
     if proposal.status is Status.OPEN and proposal.ground != ground:
@@ -214,26 +214,26 @@ def _standing(proposal: Proposal, ground: bytes, time_us: int) -> str:
     return str(proposal.status)
 
 
-def print_proposals(found: list[Proposal], ground: bytes, time_us: int) -> None:
-    """Proposals, one a line; of open ones whether votes on them can still count.
+def print_proposals(proposals: list[Proposal], ground: bytes, time_us: int) -> None:
+    """Prints one proposal per line, and whether an open one can still pass.
 
     Args:
-        found: The proposals.
-        ground: What a plan rests on now.
-        time_us: The time now, microseconds since 1970; blocks are hardly behind it.
+        proposals: The proposals.
+        ground: The ground that a plan made now would have.
+        time_us: The current time in microseconds since 1970, which is close to the block time.
     """
     print_table(
         ("NUMBER", "STATUS", "CHANGE", "PROPOSER", "APPROVE", "REJECT", "UNTIL"),
         [
             (
                 each.number,
-                _standing(each, ground, time_us),
+                _status_text(each, ground, time_us),
                 change_text(each.change),
                 each.proposer,
                 ", ".join(member for member, vote in each.votes.items() if vote),
                 ", ".join(member for member, vote in each.votes.items() if not vote) or "-",
                 time_text(each.expires_at_us),
             )
-            for each in found
+            for each in proposals
         ],
     )

@@ -1,1 +1,5 @@
-"""The ``cli/local`` package."""
+"""Commands that run everything on this machine, for experiments and demonstrations.
+
+Read in any order: ``devnet`` (real node processes), ``water`` (the demonstration), ``sim``
+(simulated consensus). Each only drives the package of its topic and prints.
+"""

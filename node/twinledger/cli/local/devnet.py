@@ -64,14 +64,14 @@ def devnet() -> None:
 @click.option(
     "--nodes",
     type=click.IntRange(1, NODES_MAX),
-    help=f"How many, for a new devnet. [default: {_DEFAULT_NODES}]",
+    help=f"The number of nodes of a new devnet. [default: {_DEFAULT_NODES}]",
 )
 @_DIR
 @click.option("--detach", is_flag=True, help="Return once it runs; else show it until Ctrl-C.")
 @click.option("--insecure", is_flag=True, help="For a new devnet: encrypt nothing.")
 @json_option
 def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: bool) -> None:
-    """Makes a devnet, or starts again one that is down, and waits until it has a leader.
+    """Creates a devnet, or restarts one that is down, and waits until it has a leader.
 
     Without --detach it shows a live table and takes everything down on Ctrl-C. With --json it
     prints what `devnet status --json` prints.
@@ -84,9 +84,9 @@ def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: b
         if not fresh:
             _refresh(net.layout, views)
     except KeyboardInterrupt:
-        _say_down(net.down())
+        _print_stopped(net.down())
         raise
-    # Into a pipe or a file the table is written once: a live one would be control characters.
+    # Print the table once to a pipe or file, where a live table would write control characters.
     live = not detach and not as_json and sys.stdout.isatty()
     if not live:
         _print(net.layout, views, as_json)
@@ -111,14 +111,14 @@ def _show_until_interrupted(net: Devnet, *, live: bool) -> None:
     except KeyboardInterrupt:
         click.echo("Stopping ...", err=True)
     finally:
-        _say_down(net.down())
+        _print_stopped(net.down())
 
 
 @devnet.command(example="twinledger devnet status --dir D --json")
 @_DIR
 @json_option
 def status(folder: Path, as_json: bool) -> None:
-    """Says how every node is."""
+    """Shows the status of every node."""
     layout = Layout.load(folder)
     views = asyncio.run(view_nodes(layout))
     _refresh(layout, views)
@@ -146,14 +146,14 @@ twinledger devnet restart --rolling --dir D
 """
 )
 @click.argument("name", metavar="[NODE|leader]", required=False)
-@click.option("--rolling", is_flag=True, help="All nodes, one by one, each drained before.")
+@click.option("--rolling", is_flag=True, help="All nodes, one by one, each drained first.")
 @_DIR
 @json_option
 def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> None:
-    """Starts a node again, at the same ports; stops it first if it runs.
+    """Starts a node again on the same ports; stops it first if it is running.
 
-    With --rolling no client's call fails: see `node drain`. It ends at the first node that cannot
-    be drained or does not come back.
+    With --rolling no client call fails: see `node drain`. It stops at the first node that cannot be
+    drained or does not come back.
     """
     if rolling == (name is not None):
         raise click.UsageError("name a node, or say --rolling for all of them")
@@ -175,22 +175,22 @@ def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> Non
 @_DIR
 @json_option
 def down(folder: Path, as_json: bool) -> None:
-    """Stops every node; what they store stays, and `devnet up` starts them again."""
+    """Stops every node; their data stays, and `devnet up` starts them again."""
     report = Devnet(Layout.load(folder)).down()
     if as_json:
         print_json({"stopped": list(report.stopped), "killed": list(report.killed)})
     else:
-        _say_down(report)
+        _print_stopped(report)
 
 
-def _say_down(report: DownReport) -> None:
+def _print_stopped(report: DownReport) -> None:
     click.echo(f"Stopped {', '.join(report.stopped) or 'nothing: no node was running'}.", err=True)
     for name in report.killed:
         click.echo(f"{name} did not stop when asked and was killed (SIGKILL).", err=True)
 
 
 def _refresh(layout: Layout, views: list[NodeView]) -> None:
-    """Has profile.toml follow the ledger, while a node answers; what it cannot is said."""
+    """Updates profile.toml from the ledger if a node answers; a failure is only a warning."""
     if not any(view.status for view in views):
         return
     try:
@@ -211,15 +211,15 @@ def _print(layout: Layout, views: list[NodeView], as_json: bool) -> None:
 
 
 def _row(view: NodeView) -> tuple[object, ...]:
-    known = view.to_json()
-    told = ("role", "term", "height", "applied_height", "certified_height")
-    head = known["head"][:16] if known["head"] else None
-    shown = ("name", "member", "pid", "client_address", *told)
-    return (*(known[key] for key in shown), head)
+    fields = view.to_json()
+    reported = ("role", "term", "height", "applied_height", "certified_height")
+    head = fields["head"][:16] if fields["head"] else None
+    keys = ("name", "member", "pid", "client_address", *reported)
+    return (*(fields[key] for key in keys), head)
 
 
 async def _follow(layout: Layout, *, live: bool) -> None:
-    """Shows the nodes until it is cancelled; without `live` it only keeps waiting."""
+    """Displays the live table until cancelled; without `live` it only waits."""
     if not live:
         await asyncio.Event().wait()
     with Live(console=Console(), auto_refresh=False) as display:
@@ -229,18 +229,18 @@ async def _follow(layout: Layout, *, live: bool) -> None:
 
 
 def _live_table(views: Sequence[NodeView]) -> Table:
-    """How the nodes are now; lag is in blocks behind the highest applied one."""
-    shown = Table(title="twinledger devnet", caption="Ctrl-C takes everything down")
+    """Returns the table of the nodes; lag is in blocks behind the highest applied height."""
+    table = Table(title="twinledger devnet", caption="Ctrl-C takes everything down")
     for column in _LIVE_COLUMNS:
-        shown.add_column(column)
+        table.add_column(column)
     highest = max((view.status.applied_height for view in views if view.status), default=0)
     for view in views:
-        shown.add_row(*_live_row(view, highest))
-    return shown
+        table.add_row(*_live_row(view, highest))
+    return table
 
 
 def _live_row(view: NodeView, highest: int) -> tuple[str, ...]:
-    """One node's row."""
+    """Returns one node's row of the live table."""
     status = view.status
     if status is None:
         state = "down" if view.pid is None else "silent"

@@ -28,14 +28,14 @@ twinledger sim --seed 1 --minutes 5 --json
 @click.option(
     "--minutes",
     type=click.FloatRange(min=0, min_open=True),
-    help="Go on with the following seeds for so long.",
+    help="Continue with the following seeds for this long.",
 )
 @json_option
 def sim(seed: int, nodes: int, events: int, minutes: float | None, as_json: bool) -> None:
-    """Runs consensus through crashes, lost messages and broken disks, checking what must hold.
+    """Simulates consensus under crashes, lost messages and disk faults, and checks its invariants.
 
-    One seed is one world, the same on every run. Prints a line for each; exits 1 at the first that
-    breaks a promise, with what is needed to replay it.
+    A seed determines the whole run. Prints a line for each seed; exits 1 at the first that breaks
+    an invariant, with the details needed to replay it.
     """
     for number in _seeds(seed, minutes):
         result = _run(number, nodes, events)
@@ -61,7 +61,7 @@ def _run(seed: int, nodes: int, events: int) -> Result:
 
 
 def _progress(seed: int, events: int) -> Callable[[int], None] | None:
-    """Return what shows, to a person at a terminal, how far a world has come."""
+    """Returns a callback that displays a run's progress, or None without a terminal."""
     if not sys.stderr.isatty():
         return None
     return lambda done: click.echo(

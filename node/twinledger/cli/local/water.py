@@ -26,42 +26,42 @@ STEPS_MIN = 4
     type=click.IntRange(STEPS_MIN, STEPS),
     default=STEPS,
     show_default=True,
-    help="How many quarters of an hour of the day are sent.",
+    help="The number of 15-minute steps to send.",
 )
 @json_option
 @click.pass_context
 def water(context: click.Context, folder: Path | None, steps: int, as_json: bool) -> None:
     """Four companies agree on a day of a real water network, and lose their leader midway.
 
-    Starts four nodes on this machine, makes a twin of every element of EPANET's Net3, streams in
-    a simulated day as signed readings, kills the leader half way, and counts on every node what
-    was acknowledged. Exits 0 only when nothing is lost, nothing doubled, and all nodes agree.
+    Starts four nodes on this machine, makes a twin of every element of EPANET's Net3, streams in a
+    simulated day as signed readings, kills the leader halfway, and counts the acknowledged
+    transactions on every node. Exits 0 only if none is lost or duplicated and all nodes agree.
     """
     from rich.console import Console
 
     from twinledger.demos.water.report import show
     from twinledger.demos.water.run import run_in
 
-    place = folder or Path(tempfile.mkdtemp(prefix="twinledger-water-"))
+    workspace = folder or Path(tempfile.mkdtemp(prefix="twinledger-water-"))
     try:
-        result = run_in(place, steps, quiet=as_json)
+        result = run_in(workspace, steps, quiet=as_json)
     except BaseException:
-        _tell_where(place, kept=True)
+        _keep_or_remove(workspace, keep=True)
         raise
     if as_json:
         print_json_line(result.to_json())
     else:
         show(result, Console())
-    _tell_where(place, kept=folder is not None or bool(result.failures()))
+    _keep_or_remove(workspace, keep=folder is not None or bool(result.failures()))
     for failure in result.failures():
         click.echo(f"The demonstration failed: {failure}.", err=True)
     if result.failures():
         context.exit(1)
 
 
-def _tell_where(place: Path, *, kept: bool) -> None:
-    """Says where the data lies, or removes it."""
-    if kept:
-        click.echo(f"The nodes' data is kept: twinledger devnet up --dir {place}", err=True)
+def _keep_or_remove(workspace: Path, *, keep: bool) -> None:
+    """Prints the data's location if it is to be kept, and otherwise removes it."""
+    if keep:
+        click.echo(f"The nodes' data is kept: twinledger devnet up --dir {workspace}", err=True)
     else:
-        shutil.rmtree(place)
+        shutil.rmtree(workspace)

@@ -1,4 +1,4 @@
-"""`twinledger node audit` and `node drill`: is a folder sound, and would we know?"""
+"""`twinledger node audit` and `node drill`: check a data folder, and test those checks."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from twinledger.maintenance.auditing.findings import Finding, Report
 
 EX_DATAERR: Final = 65
-_SHOWN: Final = 20
-"""Findings that are printed for a person."""
+_PRINTED_MAX: Final = 20
+"""The number of findings that are printed for a person."""
 
 _SCRATCH = click.option(
     "--scratch",
@@ -37,9 +37,9 @@ _SCRATCH = click.option(
 def audit(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: bool) -> None:
     """Executes the whole chain of a stopped node again and compares every record.
 
-    DATA_DIR is the node's data folder or a copy of it, and is not changed. Exits 0 when all is as
-    it must be, 65 when anything is not: then the first wrong height is named, and each wrong record
-    with its key and bytes.
+    DATA_DIR is the node's data folder or a copy of it, and is not changed. Exits 0 if everything is
+    correct. Otherwise exits 65 and names the first wrong height, and each wrong record with its key
+    and bytes.
     """
     from twinledger.maintenance.auditing.audit import audit_folder
 
@@ -58,11 +58,11 @@ def audit(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
 @json_option
 @click.pass_context
 def drill(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: bool) -> None:
-    """Damages copies of a stopped node's folder in every way and shows what finds it.
+    """Damages copies of a stopped node's folder and shows which check detects each damage.
 
-    One record of each kind and one file of each kind: a byte flipped, or lost. DATA_DIR is not
-    changed. It audits once for each kind that does not stop the start, so try it on a short chain.
-    Exits 65 when something is not found on which anything rests.
+    One record and one file of each kind is lost or gets a flipped byte. DATA_DIR is not changed.
+    Every damage that start-up does not detect costs one audit, so use a short chain. Exits 65 if a
+    harmful damage goes undetected.
     """
     from twinledger.maintenance.auditing.drill import drill_folder
 
@@ -78,7 +78,7 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
 
 @contextmanager
 def _progress() -> Iterator[Callable[[int, int], None]]:
-    """A bar on a terminal, nothing elsewhere."""
+    """Yields a callback that updates a progress bar, which appears only on a terminal."""
     console = Console(stderr=True)
     columns = (BarColumn(), MofNCompleteColumn(), TextColumn("blocks"), TimeRemainingColumn())
     with Progress(*columns, console=console, disable=not console.is_terminal) as bar:
@@ -109,10 +109,10 @@ def _print_report(report: "Report") -> None:
         click.echo("No block is wrong, but what lies beside them is:")
     else:
         click.echo(f"The first wrong height is {first.height}: {first.record} {first.problem}.")
-    for finding in report.findings.listed[:_SHOWN]:
+    for finding in report.findings.listed[:_PRINTED_MAX]:
         click.echo(f"  {finding.record} {finding.problem} [{finding.location}]")
-    if report.findings.count > _SHOWN:
-        click.echo(f"  and {report.findings.count - _SHOWN} more")
+    if report.findings.count > _PRINTED_MAX:
+        click.echo(f"  and {report.findings.count - _PRINTED_MAX} more")
 
 
 def _report_json(report: "Report") -> dict[str, Any]:
@@ -148,8 +148,8 @@ def _finding_json(finding: "Finding") -> dict[str, Any]:
 def _row(exercise: "Exercise") -> tuple[str, ...]:
     damage = exercise.damage
     found_by = exercise.found_by or ("nothing" if damage.advice else "NOTHING")
-    told = exercise.message if len(exercise.message) <= 100 else exercise.message[:97] + "..."  # noqa: PLR2004
-    return (damage.target, damage.change, found_by, exercise.code or "-", told)
+    message = exercise.message if len(exercise.message) <= 100 else exercise.message[:97] + "..."  # noqa: PLR2004
+    return (damage.target, damage.change, found_by, exercise.code or "-", message)
 
 
 def _exercise_json(exercise: "Exercise") -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""`twinledger node backup` and `node restore`: a chain kept, and made a folder again."""
+"""`twinledger node backup` and `node restore`: save a chain, and make a data folder from it."""
 
 from pathlib import Path
 
@@ -33,13 +33,13 @@ def backup(
     key: Path | None,
     as_json: bool,
 ) -> None:
-    """Backs up a node's chain, or adds to a backup what came since.
+    """Backs up a node's chain, or extends an earlier backup.
 
-    Of a stopped node, or a copy of its folder: DATA_DIR and OUT. Of a running one: --node and OUT,
-    as an admin or operator of its member.
+    For a stopped node or a copy of its folder, give DATA_DIR and OUT. For a running node, give
+    --node and OUT, and call as an admin or operator of its member.
 
-    OUT is a folder. It holds what anyone may check and nothing that lets a node vote or sign: no
-    term, no vote, no keys.
+    OUT is a folder. Anyone can verify its content, and it holds nothing that lets a node vote or
+    sign: no term, no vote, no keys.
     """
     from twinledger.maintenance.backup import write_backup
     from twinledger.maintenance.live_backup import back_up_running
@@ -68,10 +68,10 @@ def backup(
 @click.option("--dir", "folder", type=DIRECTORY, required=True, help="The data folder to make.")
 @json_option
 def restore(source: Path, node_id: str, folder: Path, as_json: bool) -> None:
-    """Makes the data folder of a new node of a backup.
+    """Makes a new node's data folder from a backup.
 
-    The folder can be audited at once. It has no right to vote or to sign, whatever keys lie beside
-    it: its node takes part when the members have recorded it under its new id.
+    The folder can be audited at once. Its node may not vote or sign, whatever keys it has, until
+    the members have recorded it under its new id.
     """
     from twinledger.maintenance.backup import restore_backup
 

@@ -1,4 +1,4 @@
-"""`twinledger node`: make, run and look at a node."""
+"""`twinledger node`: the table of commands that create, run and inspect a node."""
 
 from typing import Final
 
@@ -10,27 +10,25 @@ _HERE: Final = "twinledger.cli.nodes"
 
 COMMANDS: Final = {
     "init": LazyCommand(f"{_HERE}.run", "init", "node", "Make a node's folder."),
-    "run": LazyCommand(f"{_HERE}.run", "run", "node", "Run a node until it is told to stop."),
+    "run": LazyCommand(f"{_HERE}.run", "run", "node", "Run a node until it is stopped."),
     "status": LazyCommand(
-        f"{_HERE}.status", "status", "client", "How one node is, or why it stopped last time."
+        f"{_HERE}.status", "status", "client", "Show a node's status, or why it stopped."
     ),
-    "rotate-key": LazyCommand(
-        f"{_HERE}.rotation", "rotate_key", "node", "A new transport key and certificate."
-    ),
+    "rotate-key": LazyCommand(f"{_HERE}.rotation", "rotate_key", "node", "Give a node new keys."),
     "transfer-leadership": LazyCommand(
         f"{_HERE}.operating", "transfer_leadership", "client", "Hand leadership to another node."
     ),
     "drain": LazyCommand(f"{_HERE}.operating", "drain", "client", "Make a node safe to stop."),
     "shut-out": LazyCommand(
-        f"{_HERE}.operating", "shut_out", "client", "Neither hear nor call a member's nodes."
+        f"{_HERE}.operating", "shut_out", "client", "Cut a node off from a member's nodes."
     ),
     "backup": LazyCommand(f"{_HERE}.backup", "backup", "node", "Back up a node's chain."),
-    "restore": LazyCommand(f"{_HERE}.backup", "restore", "node", "A new data folder of a backup."),
+    "restore": LazyCommand(f"{_HERE}.backup", "restore", "node", "Restore a backup."),
     "tiles-token": LazyCommand(
-        f"{_HERE}.tiles", "tiles_token", "client", "A token for the log over HTTP."
+        f"{_HERE}.tiles", "tiles_token", "client", "Print a token for the log over HTTP."
     ),
-    "audit": LazyCommand(f"{_HERE}.audit", "audit", "node", "Is a data folder sound?"),
-    "drill": LazyCommand(f"{_HERE}.audit", "drill", "node", "Damage copies; what finds it?"),
+    "audit": LazyCommand(f"{_HERE}.audit", "audit", "node", "Check a data folder."),
+    "drill": LazyCommand(f"{_HERE}.audit", "drill", "node", "Test the checks on damaged copies."),
 }
 
 
@@ -45,4 +43,4 @@ twinledger node audit node/data
 """,
 )
 def node() -> None:
-    """Makes, runs, looks at and audits a node."""
+    """Creates, runs, inspects and audits a node."""

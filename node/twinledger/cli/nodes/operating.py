@@ -1,4 +1,4 @@
-"""`node transfer-leadership` and `node drain`: what is asked of a node before it is stopped."""
+"""`node transfer-leadership`, `drain` and `shut-out`: an operator's requests to one node."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -27,7 +27,7 @@ Result = TypeVar("Result")
 
 @dataclass(frozen=True, slots=True)
 class Operated:
-    """The node that a command is for, and who asks."""
+    """The node that a command addresses, and the calling identity."""
 
     name: str
     trusted: Profile
@@ -66,7 +66,7 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
         default=30.0,
         show_default=True,
         metavar="SECONDS",
-        help="How long to try.",
+        help="The timeout of the call.",
     )
     @wraps(command)
     def with_operated(
@@ -78,8 +78,8 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
         timeout_seconds: float,
         **kwargs: Any,
     ) -> Any:
-        found = _find(name, devnet, profile, key, timeout_seconds) if name else None
-        return command(*args, operated=found, **kwargs)
+        operated = _find(name, devnet, profile, key, timeout_seconds) if name else None
+        return command(*args, operated=operated, **kwargs)
 
     return with_operated
 
@@ -87,7 +87,7 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
 def _find(
     name: str, devnet: Path | None, profile: Path | None, key: Path | None, timeout_seconds: float
 ) -> Operated:
-    """On a devnet the admin of the node's own member asks, unless a key is named."""
+    """Finds the node; on a devnet its own member's admin calls, unless a key is named."""
     target = find_target(devnet, None, profile)
     identity = Identity.load(key, ask_passphrase) if key else target.identity
     if key is None and target.devnet is not None:
@@ -106,19 +106,19 @@ twinledger node transfer-leadership --node 10.0.0.1:7101 --to sensors-1 --profil
 twinledger node transfer-leadership --node sensors-1 --call --profile operator.toml
 """,
 )
-@click.option("--to", metavar="NODE_ID", help="Who shall lead. [default: who is furthest]")
-@click.option("--call", is_flag=True, help="Of a node that follows: call for another leader.")
+@click.option("--to", metavar="NODE_ID", help="The next leader. [default: the most up to date]")
+@click.option("--call", is_flag=True, help="On a follower: call for another leader.")
 @json_option
 @_operated_options
 def transfer_leadership(to: str | None, call: bool, as_json: bool, operated: Operated) -> None:
-    """Has the leading node hand leadership to another, and waits until that leads.
+    """Hands leadership from this node to another, and waits until that one leads.
 
-    An admin or operator of the node's own member may ask. With --call the node does not lead, but
-    calls for another leader than the one it follows; that one goes when a majority of the nodes
-    that order call.
+    It requires an admin or operator of the node's own member. With --call the node is a follower
+    and calls for another leader; the current leader is replaced once a majority of the voting nodes
+    call.
     """
     if call and to is not None:
-        raise click.UsageError("a call names nobody: those who call elect whom they can")
+        raise click.UsageError("--call cannot name a leader with --to: the nodes hold an election")
     done = operated.run(
         lambda node: node.call_for_another_leader() if call else node.transfer_leadership(to)
     )
@@ -135,14 +135,14 @@ twinledger node drain --node utility-1 --devnet D
 twinledger node drain --node utility-1 --undo --profile operator.toml
 """,
 )
-@click.option("--undo", is_flag=True, help="Take writes again instead.")
+@click.option("--undo", is_flag=True, help="Accept writes again instead.")
 @json_option
 @_operated_options
 def drain(undo: bool, as_json: bool, operated: Operated) -> None:
-    """Prepares a node for being stopped: no writes, no leadership, nothing left half done.
+    """Prepares a node for stopping: it refuses writes, gives up leadership and finishes its work.
 
-    Waits until it is safe to stop; when it is not within --timeout, fails with NOT_DRAINED and says
-    why, and the node goes on draining. Starting the node again ends it, as does --undo.
+    Waits until it is safe to stop. After --timeout it fails with NOT_DRAINED and the reason, and
+    the node keeps draining. A restart or --undo ends the draining.
     """
     operated.run(lambda node: node.take_writes() if undo else node.drain())
     if as_json:
@@ -163,22 +163,22 @@ twinledger node shut-out regulator --undo --node utility-1 --profile operator.to
 """,
 )
 @click.argument("member")
-@click.option("--undo", is_flag=True, help="Hear and call its nodes again instead.")
-@click.option("--config", type=FILE, help="The node's node.toml: on its machine, also when down.")
+@click.option("--undo", is_flag=True, help="Reconnect to its nodes instead.")
+@click.option("--config", type=FILE, help="The node's node.toml; works while it is down.")
 @json_option
 @partial(_operated_options, required=False)
 def shut_out(
     member: str, undo: bool, config: Path | None, as_json: bool, operated: Operated | None
 ) -> None:
-    """Has one node neither hear nor call the nodes of a member, at once and without the ledger.
+    """Cuts one node off from a member's nodes, at once and without using the ledger.
 
-    For when a member's node keeps the others from ordering: each of them shuts it out, and then
-    they vote to remove it (docs/operations/hostile-member.md). It lasts over restarts, until --undo
-    or until the ledger has removed the member. The member's clients are served as before.
+    Use it when a member's node keeps the others from ordering: each of them shuts it out, and then
+    they vote to remove it (docs/operations/hostile-member.md). It survives restarts, until --undo
+    or until the ledger has removed the member. The member's clients are still served.
 
-    An admin or operator of the node's own member may ask; the answer says whom the other nodes shut
-    out, as each of them says. With --config nobody is asked: a node that runs follows within a
-    second, one that is down when it starts.
+    It requires an admin or operator of the node's own member, and also lists the members that each
+    other node reports as shut out. With --config no node is called: a running node applies the
+    change within a second, a stopped one when it starts.
     """
     others = dict[str, Sequence[str] | None]()
     if operated is not None and config is None:
@@ -206,7 +206,7 @@ def _listed(members: Sequence[str] | None) -> str:
 
 
 def _write(config: Path, member: str, *, undo: bool) -> tuple[str, ShutOut]:
-    """Change the file that the node follows."""
+    """Updates the node's file of shut-out members."""
     from twinledger.node.configuration import load
     from twinledger.node.monitoring.shutting_out import change
 

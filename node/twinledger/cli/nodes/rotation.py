@@ -28,15 +28,15 @@ twinledger node rotate-key --config node/node.toml --profile admin.toml --witnes
 )
 @click.option("--config", type=FILE, required=True, help="The node's node.toml.")
 @click.option("--drop-old", is_flag=True, help="The old key may have leaked: cut it off at once.")
-@click.option("--renew", is_flag=True, help="Only let the certificate count for longer.")
-@click.option("--witness", is_flag=True, help="Another key to cosign heads with, instead.")
-@click.option("--log", is_flag=True, help="Another key for the log's own line, instead.")
+@click.option("--renew", is_flag=True, help="Only extend the certificate's validity.")
+@click.option("--witness", is_flag=True, help="Rotate the witness key instead.")
+@click.option("--log", is_flag=True, help="Rotate the log key instead.")
 @click.option(
     "--valid-days",
     type=click.IntRange(1, 36_500),
     default=730,
     show_default=True,
-    help="How long the certificate counts from now on.",
+    help="How long the certificate is valid from now on.",
 )
 @json_option
 @connection_options
@@ -50,13 +50,13 @@ def rotate_key(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Gives a node a new transport key and certificate, or other keys, while it runs.
+    """Gives a running node a new transport key and certificate, or new signing keys.
 
-    An admin of its member signs. The old certificate counts beside the new one until the next
-    change, so that nobody is cut off who has not heard of the new one.
+    An admin of its member signs. The old certificate stays valid beside the new one until the next
+    rotation, so that clients and peers that do not know the new one yet can still connect.
 
-    --witness and --log, alone or together, change those keys and leave the certificate. The node
-    hands over and opens its folder anew with them; the old keys never count again.
+    --witness and --log, alone or together, change those keys instead of the certificate. The node
+    hands over its work and reopens its folder with them; the old keys are never valid again.
     """
     if drop_old and renew:
         raise click.UsageError("--renew changes no key, so there is none to drop")

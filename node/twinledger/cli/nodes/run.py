@@ -1,4 +1,4 @@
-"""`twinledger node init` and `node run`. A devnet starts many nodes: little is loaded here."""
+"""`twinledger node init` and `node run`. It imports little, since a devnet starts many nodes."""
 
 from pathlib import Path
 
@@ -16,8 +16,8 @@ from twinledger.cli.shell.passphrases import ask_passphrase
 )
 @click.option("--id", "node_id", required=True, help="The node's id in the genesis file.")
 @click.option("--genesis", type=FILE, required=True, help="The chain's genesis file.")
-@click.option("--dir", "folder", type=DIRECTORY, required=True, help="Where the node shall live.")
-@click.option("--join", type=FILE, help="Of a newcomer, whom genesis does not name: its join file.")
+@click.option("--dir", "folder", type=DIRECTORY, required=True, help="The node's folder.")
+@click.option("--join", type=FILE, help="The join file of a node that genesis does not name.")
 @click.option("--listen-client", metavar="HOST:PORT", help="[default: as in the genesis file]")
 @click.option("--listen-peer", metavar="HOST:PORT", help="[default: as in the genesis file]")
 @json_option
@@ -53,11 +53,11 @@ def init(
 )
 @click.pass_context
 def run(ctx: click.Context, config: Path, peers: Path | None) -> None:
-    """Runs a node until it is told to stop (SIGTERM or Ctrl-C).
+    """Runs a node until it receives SIGTERM or Ctrl-C.
 
-    It logs JSON lines to standard error. Exit codes: 0 stopped when asked, 65 its data is damaged,
-    75 temporary (disk full), 78 configuration; others are faults. last_exit.json in its data folder
-    says why, and `node status` shows it.
+    It logs JSON lines to standard error. Exit codes: 0 stopped on request, 65 damaged data, 75
+    temporary failure (disk full), 78 wrong configuration; others are faults. last_exit.json in its
+    data folder records the reason, and `node status` shows it.
     """
     from twinledger.node import main
 

@@ -1,4 +1,4 @@
-"""`twinledger node tiles-token`: what a transparency-log client shows a node that serves tiles."""
+"""`twinledger node tiles-token`: the token that a transparency-log client needs to read tiles."""
 
 import time
 from functools import partial
@@ -36,16 +36,16 @@ def tiles_token(
 ) -> None:
     """Prints a token for the history tree that a node serves over HTTP.
 
-    It goes into the header `Authorization: Bearer TOKEN`, works at this node alone and holds for a
-    minute. It takes an identity that may read blocks: an admin or auditor.
+    Send it in the header `Authorization: Bearer TOKEN`. It is valid for one minute and only at this
+    node. It requires an identity that may read blocks: an admin or auditor.
     """
     trusted, identity = connection.target.trusted, connection.target.identity
     if identity is None:
         raise LedgerError(Code.CONFIG_INVALID, "no key is named to sign the token with")
     node = _node(trusted.nodes, node_id)
-    shown = b"" if trusted.insecure else node.certificates[-1]
-    if certificate is not None and shown:
-        certificate.write_bytes(to_pem(shown))
+    der = b"" if trusted.insecure else node.certificates[-1]
+    if certificate is not None and der:
+        certificate.write_bytes(to_pem(der))
     now_us = time.time_ns() // 1000
     token = bearer_token(identity, trusted.chain_id, node_id, TILES_METHOD, now_us)
     if not as_json:
@@ -56,7 +56,7 @@ def tiles_token(
         {
             "token": token,
             "expires_at_us": now_us + LIFETIME_US,
-            "host_name": host_names(shown)[-1] if shown else None,
+            "host_name": host_names(der)[-1] if der else None,
             "origin": origin,
             "vkey": verifier_key(origin, log_key),
         }
@@ -64,18 +64,18 @@ def tiles_token(
 
 
 async def _log(node_id: str, ledger: Ledger) -> tuple[str, bytes]:
-    """The log's name, which is another in every epoch, and the node's key of its own line."""
+    """Returns the log's origin, which changes with every epoch, and the node's log key."""
     members = (await ledger.consortium()).consortium.members
-    found = [node.log_key for member in members for node in member.nodes if node.node_id == node_id]
-    if not found:
+    keys = [node.log_key for member in members for node in member.nodes if node.node_id == node_id]
+    if not keys:
         raise LedgerError(Code.NO_SUCH_NODE, f"{node_id} is not on the ledger")
     certificate = (await ledger.head()).certificate
-    return head_of(certificate).origin if certificate else origin_of(ledger.chain_id), found[0]
+    return head_of(certificate).origin if certificate else origin_of(ledger.chain_id), keys[0]
 
 
 def _node(nodes: tuple[TrustedNode, ...], node_id: str) -> TrustedNode:
     for node in nodes:
         if node.node_id == node_id:
             return node
-    known = ", ".join(node.node_id for node in nodes)
-    raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the profile names {known}")
+    listed = ", ".join(node.node_id for node in nodes)
+    raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the profile names {listed}")

@@ -1,4 +1,4 @@
-"""How a command finds its nodes and its identity: a devnet, a profile, or the environment."""
+"""Finds a command's nodes and identity, from a devnet, a profile or the environment."""
 
 import asyncio
 import functools
@@ -19,7 +19,7 @@ from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 
-_OLD: Final = (
+_UNCERTIFIED_WARNING: Final = (
     "Warning: what can be proven is old. A node has executed height {}, but not enough members' "
     "nodes have signed it yet; `twinledger node status --node NODE` names those that are silent."
 )
@@ -34,14 +34,14 @@ PROFILE_VARIABLE: Final = "TWINLEDGER_PROFILE"
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Where a command connects and as whom.
+    """The nodes that a command connects to, and the identity that it uses.
 
     Attributes:
         trusted: The chain, and the nodes with their certificates.
-        identity: Who signs; None only reads.
-        devnet: The devnet this comes from, if any.
-        identity_named: Whether the identity was asked for, and is not only the usual one.
-        file: The profile's file, if one was named: it follows the ledger.
+        identity: The signing identity; without one the command can only read.
+        devnet: The devnet that this comes from, if any.
+        identity_named: Whether the user chose the identity, as opposed to a devnet's default.
+        file: The profile's file, if one was named; the client keeps it up to date.
     """
 
     trusted: Profile
@@ -53,13 +53,13 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Connection:
-    """A target with what else the options say.
+    """A target together with the other connection options.
 
     Attributes:
-        target: The nodes, and who calls.
-        timeout_seconds: How long each call tries.
-        verify: Whether what is read must be proven.
-        node: The id or client address of the node to begin with; None for the profile's choice.
+        target: The nodes and the calling identity.
+        timeout_seconds: The timeout of each call.
+        verify: Whether reads must be proven.
+        node: The id or client address of the first node to try; None for the profile's choice.
     """
 
     target: Target
@@ -73,16 +73,19 @@ class Connection:
         return profile_path(self.target.devnet.path) if self.target.devnet else self.target.file
 
     def key_file(self, identity: str) -> Path | None:
-        """Where a new key for this identity belongs; None when no devnet says so.
+        """Returns the devnet's path for this identity's key file, or None without a devnet.
 
         Raises:
-            LedgerError: BAD_IDENTITY: the name becomes part of a path.
+            LedgerError: BAD_IDENTITY; the name is checked because it becomes part of a path.
         """
         devnet = self.target.devnet
         return devnet.key_file(names.identity(identity)) if devnet else None
 
     def signing_for(self, identity: str) -> "Connection":
-        """On a devnet, unless an identity was named: as the admin of that identity's member."""
+        """Returns a connection that signs as the admin of that identity's member.
+
+        This applies only on a devnet, and only if the user has not chosen an identity.
+        """
         target = self.target
         member = identity.partition("/")[0]
         if target.devnet is None or target.identity_named or member not in target.devnet.members:
@@ -105,7 +108,7 @@ class Connection:
                     return await work(ledger)
                 except OutcomeUnknown as error:
                     if leaderless := await _without_leader(ledger):
-                        # Without one the write's own cause is only that time ran out.
+                        # The write itself reports only a timeout; the missing leader is the cause.
                         raise OutcomeUnknown(error.transaction, leaderless) from error
                     raise
                 except LedgerError as error:
@@ -115,17 +118,17 @@ class Connection:
                     detail = f"{error.detail}. By the word of one node: `{shlex.join(words)}`"
                     raise LedgerError(error.code, detail) from error
                 finally:
-                    # Also beside an error: what is not certified yet may be what was not found.
+                    # Warn after an error too: a missing record may just not be certified yet.
                     if ledger.uncertified_height:
-                        click.echo(_OLD.format(ledger.uncertified_height), err=True)
+                        click.echo(_UNCERTIFIED_WARNING.format(ledger.uncertified_height), err=True)
 
         return asyncio.run(connected())
 
     def run_up_to_date(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
-        """Like `run`, with reads that see all that several members' nodes have executed.
+        """Like `run`, but reads see everything that several members' nodes have executed.
 
-        For a command that makes a transaction of what it reads: its node may be a moment behind
-        the one that served the previous command. Or it lies, to block a vote against it.
+        For commands that build a transaction from their reads. The node may lag behind the one that
+        served the previous command, or may lie to block a vote against its member.
         """
 
         async def up_to_date(ledger: Ledger) -> Result:
@@ -135,19 +138,19 @@ class Connection:
         return self.run(up_to_date)
 
     def _own_node(self) -> list[str]:
-        """The option that begins with the caller's own member's node, unless one was named.
+        """Returns the `--node` option for the caller's own member's node, unless one was named.
 
-        The nearest may be the one that says what no other does.
+        The nearest node may be the very one that disagrees with all others.
         """
         if self.node or self.target.identity is None:
             return []
         own = self.target.identity.member
-        found = [each.node_id for each in self.target.trusted.nodes]
-        return next((["--node", each] for each in found if names.owner_of(each) == own), [])
+        node_ids = [each.node_id for each in self.target.trusted.nodes]
+        return next((["--node", each] for each in node_ids if names.owner_of(each) == own), [])
 
 
 async def _without_leader(ledger: Ledger) -> str:
-    """Returns the nodes' error if they have no leader: a write only waits for one, in silence."""
+    """Returns the NO_LEADER message if the nodes have no leader; a write would silently wait."""
     try:
         await ledger.linearize(timeout_seconds=_LEADER_SECONDS)
     except LedgerError as error:
@@ -157,7 +160,7 @@ async def _without_leader(ledger: Ledger) -> str:
 
 
 def connection_options(command: Command) -> Callable[..., Any]:
-    """`--devnet`, `--as`, `--profile`, `--node` and more; the command gets `connection`."""
+    """Adds `--devnet`, `--as`, `--profile`, `--node` and more; the command gets `connection`."""
 
     @click.option("--devnet", type=DIRECTORY, help="Use this devnet's nodes and keys.")
     @click.option("--as", "identity", metavar="MEMBER/NAME", help="Sign as this identity.")
@@ -166,7 +169,7 @@ def connection_options(command: Command) -> Callable[..., Any]:
         "--node",
         "first_node",
         metavar="NODE",
-        help="Begin with this node, by id or client address, not with the nearest.",
+        help="Try this node first, by id or client address, instead of the nearest.",
     )
     @click.option(
         "--timeout",
@@ -175,12 +178,12 @@ def connection_options(command: Command) -> Callable[..., Any]:
         default=30.0,
         show_default=True,
         metavar="SECONDS",
-        help="How long each call tries.",
+        help="The timeout of each call.",
     )
     @click.option(
         "--unverified",
         is_flag=True,
-        help="Take the node at its word instead of having it prove what it answers.",
+        help="Trust the node's answers instead of requiring proofs.",
     )
     @functools.wraps(command)
     def with_connection(
@@ -193,18 +196,18 @@ def connection_options(command: Command) -> Callable[..., Any]:
         unverified: bool,
         **kwargs: Any,
     ) -> Any:
-        found = find_target(devnet, identity, profile)
-        connection = Connection(found, timeout_seconds, not unverified, first_node)
+        target = find_target(devnet, identity, profile)
+        connection = Connection(target, timeout_seconds, not unverified, first_node)
         return command(*args, connection=connection, **kwargs)
 
     return with_connection
 
 
 def find_target(devnet: Path | None, identity: str | None, profile: Path | None) -> Target:
-    """What the options say, else what the environment says.
+    """Returns the target that the options name, or else the environment.
 
     Raises:
-        LedgerError: CONFIG_INVALID when neither says anything, or what it says is wrong.
+        LedgerError: CONFIG_INVALID if neither names one, or if it is invalid.
         click.UsageError: both a devnet and a profile are named.
     """
     if devnet is None and profile is None:
@@ -227,7 +230,7 @@ def find_target(devnet: Path | None, identity: str | None, profile: Path | None)
 
 
 def _environment_names_a_target() -> bool:
-    """Whether the environment names a devnet or a profile."""
+    """Returns whether the environment names a devnet or a profile."""
     return any(_from_environment(name) for name in (DEVNET_VARIABLE, PROFILE_VARIABLE))
 
 
@@ -247,7 +250,7 @@ def _of_devnet(folder: Path, identity: str | None) -> Target:
 
 
 def also_sign_option(command: Command) -> Command:
-    """`--also-sign KEY`, as often as wanted; the command gets `also`, key files."""
+    """Adds the repeatable `--also-sign KEY`; the command gets the key files as `also`."""
     option = click.option(
         "--also-sign",
         "also",
@@ -260,7 +263,7 @@ def also_sign_option(command: Command) -> Command:
 
 
 def authors_of(connection: Connection, also: tuple[Path, ...]) -> tuple[Identity, ...]:
-    """Who signs: the connection's own identity first.
+    """Returns the signing identities, the connection's own first.
 
     Raises:
         LedgerError: KEY_EXPOSED, KEY_LOCKED or CONFIG_INVALID, naming the file.
@@ -271,7 +274,7 @@ def authors_of(connection: Connection, also: tuple[Path, ...]) -> tuple[Identity
 
 
 def find_caller(devnet: Path | None, profile: Path | None, key: Path | None) -> Identity | None:
-    """The key that was named, else the target's; a node tells strangers nothing."""
+    """Returns the identity of `key`, else the target's; nodes answer only authenticated callers."""
     if key is not None:
         return Identity.load(key, ask_passphrase)
     if devnet is None and profile is None and not _environment_names_a_target():

@@ -1,4 +1,4 @@
-"""Commands whose help ends with an example, printed as it is written."""
+"""Commands whose help ends with an example, which is printed verbatim."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ class ExampledCommand(click.Command):
 
 
 class ExampledGroup(click.Group):
-    """A group with an example, of commands with examples."""
+    """A group with an example, whose commands have examples too."""
 
     command_class = ExampledCommand
 

@@ -1,4 +1,4 @@
-"""How errors leave: a sentence with a next step for people, one JSON object for programs."""
+"""Reports errors: a sentence with a next step for people, or one JSON object for programs."""
 
 import json
 from collections.abc import Iterator
@@ -12,12 +12,12 @@ _JSON = "twinledger.cli.json"
 
 
 def use_json(ctx: click.Context) -> None:
-    """From now on errors of this run leave as JSON."""
+    """Switches this run's error output to JSON."""
     ctx.meta[_JSON] = True
 
 
 def wants_json(ctx: click.Context) -> bool:
-    """Whether errors of this run leave as JSON."""
+    """Returns whether this run reports errors as JSON."""
     return bool(ctx.meta.get(_JSON))
 
 
@@ -30,13 +30,13 @@ def report(error: LedgerError, ctx: click.Context) -> None:
 
 
 def error_json(error: LedgerError) -> dict[str, str]:
-    """An error as a JSON object."""
+    """Returns an error as a JSON object."""
     return {"code": str(error.code), "message": error.message, "next_step": error.next_step}
 
 
 @contextmanager
 def storage_errors() -> Iterator[None]:
-    """A disk that refuses is told as an error of the catalogue."""
+    """Turns a StorageFailure into the LedgerError with the same code."""
     from twinledger.storage.disk.failure import StorageFailure  # needs the extra `node`
 
     try:

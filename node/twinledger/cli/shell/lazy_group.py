@@ -11,12 +11,12 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import report, use_json, wants_json
 from twinledger.ledger.errors import Code, LedgerError
 
-_UNWRITTEN: Final = {
+_OUTPUT_ERRORS: Final = {
     errno.ENOSPC: Code.DISK_FULL,
     errno.EDQUOT: Code.DISK_FULL,
     errno.EIO: Code.DISK_FAILED,
 }
-"""What keeps output from being written: it may be a file on a disk."""
+"""The codes for errors in writing the output, which may be redirected to a file."""
 
 _NODE_LIBRARIES: Final = frozenset(
     {"grpc_health", "grpc_reflection", "hypercorn", "networkx", "plyvel", "pydantic", "starlette"}
@@ -26,13 +26,13 @@ _NODE_LIBRARIES: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class LazyCommand:
-    """Where a command is found.
+    """A command that is imported on demand.
 
     Attributes:
-        module: The module that holds it.
-        attribute: Its name there.
-        extra: The extra that brings what the module needs.
-        help: One line for the list of commands; the command has its own text.
+        module: The module that defines it.
+        attribute: Its name in that module.
+        extra: The extra to install if a library is missing, at import or while it runs.
+        help: One line for the list of commands; the command has its own help text.
     """
 
     module: str
@@ -42,15 +42,15 @@ class LazyCommand:
 
 
 class LazyGroup(ExampledGroup):
-    """A group that knows its commands by name; the outermost one reports errors."""
+    """A group of lazy commands; the outermost group also reports errors."""
 
     def __init__(self, *args: Any, lazy_commands: dict[str, LazyCommand], **kwargs: Any) -> None:
-        """`lazy_commands` in the order in which they are listed."""
+        """The help lists the commands in the order of `lazy_commands`."""
         super().__init__(*args, **kwargs)
         self._lazy_commands = lazy_commands
 
     def list_commands(self, _ctx: click.Context) -> list[str]:
-        """The names, in the order of the table."""
+        """Returns the names in the order of the table."""
         return list(self._lazy_commands)
 
     def get_command(self, _ctx: click.Context, cmd_name: str) -> click.Command | None:
@@ -76,14 +76,14 @@ class LazyGroup(ExampledGroup):
             formatter.write_dl([(name, entry.help) for name, entry in self._lazy_commands.items()])
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Runs the command; an error of ours ends the outermost one with exit code 1.
+        """Runs the command; the outermost group reports a LedgerError and exits with 1.
 
-        With --json wrong usage is told as an object as well, whose exit code stays 2.
+        With --json a usage error is reported as a JSON object too, and still exits with 2.
         """
         if ctx.parent is not None:
             return self._invoke(ctx)
         if "--json" in ctx.args:
-            use_json(ctx)  # also when the command line is too wrong for the option to be read
+            use_json(ctx)  # even if the command line cannot be parsed as far as that option
         try:
             return self._invoke(ctx)
         except LedgerError as error:
@@ -95,16 +95,16 @@ class LazyGroup(ExampledGroup):
             report(LedgerError(Code.BAD_REQUEST, error.format_message().rstrip(".")), ctx)
             ctx.exit(2)
         except OSError as error:
-            if error.errno not in _UNWRITTEN:
+            if error.errno not in _OUTPUT_ERRORS:
                 raise
-            report(LedgerError(_UNWRITTEN[error.errno], f"output: {error.strerror}"), ctx)
+            report(LedgerError(_OUTPUT_ERRORS[error.errno], f"output: {error.strerror}"), ctx)
             ctx.exit(1)
 
     def _invoke(self, ctx: click.Context) -> Any:
         try:
             return super().invoke(ctx)
         except ModuleNotFoundError as error:
-            # Some commands import what is slow only once they run.
+            # Some commands import slow or optional parts only when they run.
             entry = self._lazy_commands.get(ctx.invoked_subcommand or "")
             raise _missing_extra(entry.extra if entry else "client", error) from error
 

@@ -13,7 +13,7 @@ Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 class _Seconds(click.FloatRange):
-    """More than none; not a number is none."""
+    """A positive number of seconds; NaN is refused."""
 
     def __init__(self) -> None:
         super().__init__(min=0, min_open=True)
@@ -39,7 +39,7 @@ def _note_json(ctx: click.Context, _parameter: click.Parameter, value: bool) -> 
 
 
 def json_option(command: Command) -> Command:
-    """`--json`, which also makes errors one JSON object on standard error."""
+    """Adds `--json`, which also turns errors into one JSON object on standard error."""
     option = click.option(
         "--json",
         "as_json",
@@ -53,7 +53,7 @@ def json_option(command: Command) -> Command:
 
 
 def expected_version_option(command: Command) -> Command:
-    """`--expected-version`, compare-and-set."""
+    """Adds `--expected-version`, for compare-and-set."""
     option = click.option(
         "--expected-version",
         type=click.IntRange(min=0),

@@ -14,7 +14,7 @@ Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 def sealed_option(command: Command) -> Command:
-    """`--sealed`, for verbs that write private keys."""
+    """Adds `--sealed`, for commands that write private keys."""
     option = click.option(
         "--sealed",
         is_flag=True,
@@ -24,7 +24,7 @@ def sealed_option(command: Command) -> Command:
 
 
 def ask_passphrase(path: Path) -> bytes:
-    """The passphrase of a key file that is read; a prompt only where somebody can answer.
+    """Returns the passphrase for reading a key file; prompts only on a terminal.
 
     Raises:
         LedgerError: KEY_LOCKED when the environment has none and this is no terminal.
@@ -35,7 +35,7 @@ def ask_passphrase(path: Path) -> bytes:
 
 
 def new_passphrase(path: Path, sealed: bool) -> bytes | None:
-    """The passphrase of a key file that is written; None when it shall not be sealed.
+    """Returns the passphrase for a new key file, or None if it is not to be sealed.
 
     Raises:
         LedgerError: KEY_LOCKED when the environment has none and this is no terminal.
