@@ -343,7 +343,7 @@ class LogStore:
 
     def _position(self, index: Index) -> Position:
         # Removed entries may still be cached: only the range reveals that they are gone.
-        invariant(self._anchor.index <= index <= self._last.index, "the place is one that is kept")
+        invariant(self._anchor.index <= index <= self._last.index, "the index is one that is kept")
         position = self._recent.get(index)
         if position is not None:
             return position

@@ -211,7 +211,7 @@ def test_a_block_out_of_order_is_refused(node: Node) -> None:
     head = node.chain.header(0).hash()
     with pytest.raises(LedgerError, match="in order"):
         node.chain.apply(execution(2, 1, head, {}))
-    with pytest.raises(LedgerError, match="hang together"):
+    with pytest.raises(LedgerError, match="follows its parent"):
         node.chain.apply(execution(1, 1, bytes(32), {}))
     node.commit({})
     with pytest.raises(LedgerError, match="in order"):
