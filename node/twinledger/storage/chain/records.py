@@ -4,11 +4,11 @@ a                           applied height: u64
 b                           the oldest height whose receipts are kept: u64, nothing for 0
 c height u64                the consortium's leaf after a block that changed it
 h height u64                header: its 185 bytes
-k KEY                       how many things ``twins.tallies`` counts at KEY: u64, nothing for 0
+k KEY                       the count of ``twins.tallies`` at KEY: u64, nothing for 0
 r height u64                receipts: for each one its length u32 and its bytes; last, in the same
                             form, the refusals, which no hash covers
 s KEY                       agreed state: the canonical value at KEY
-t transaction id 32         where it used its id up: height u64, index u32
+t transaction id 32         where its id was consumed: height u64, index u32
 u TWIN 0x00 version u64     the update to that version: height u64, transaction u32, operation u32,
                             transaction id 32: with it a history is proven without its blocks
 v height u64                the same updates by their block, for snapshots: for each one its length

@@ -10,7 +10,7 @@ unknown format from a damaged file.
     chain 64 hex digits
     sha256 64 hex digits
 
-`boot` ends with the same line; before it stands how often the node has started:
+`boot` ends with the same line; the line before it counts the starts of the node:
 
     boot NUMBER
     sha256 64 hex digits

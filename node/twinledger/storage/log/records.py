@@ -7,7 +7,7 @@
                  then the term's proof, as consensus encodes it; both are empty when there is none
 
 The rolling hash is the entry's checksum: it covers the payload and everything before it. The
-records a and s end with one of their own, the first 8 bytes of the SHA-256 of what stands before.
+records a and s end with one of their own, the first 8 bytes of the SHA-256 of the other bytes.
 """
 
 import hashlib
