@@ -44,7 +44,7 @@ COMMANDS = {
     "tx": LazyCommand(
         f"{_HERE}.transactions.tx", "tx", "client", "Submit transactions; ask what became of them."
     ),
-    "block": LazyCommand(f"{_HERE}.transactions.block", "block", "client", "Read blocks."),
+    "block": LazyCommand(f"{_HERE}.transactions.block", "block_commands", "client", "Read blocks."),
     "consortium": LazyCommand(
         f"{_HERE}.consortium.commands", "consortium", "client", "Members and their nodes."
     ),

@@ -117,7 +117,7 @@ def _print_facts(proven: Proven) -> None:
         click.echo("UPDATES")
     for update in updates:
         said = "PRUNED" if update["pruned"] else ", ".join(update["authors"])
-        click.echo(f"  {update['version']:>6}  {update['time']}  {said}")
+        click.echo(f"  {update['version']:>6}  {time_text(update['block_time_us'])}  {said}")
 
 
 def _printable(text: str) -> str:

@@ -6,7 +6,7 @@ with inside: the same signed bytes go to the next node until the deadline.
 What it never does: decide anything about the ledger, sign twice for one call, raise an error of
 gRPC's, or import a server's parts.
 
-Read in this order: ``ledger`` (the face), ``identity``, ``building``, ``operations``,
+Read in this order: ``ledger`` (the face), ``identity``, ``operations``,
 ``ledger_time`` and ``transactions`` (what is sent), ``receipts``, ``twin_records`` and
 ``chain_records`` (what comes back), ``failures`` (what goes wrong), ``nodes``, ``attempts``,
 ``seen`` and ``session`` (how one request survives), ``proofs`` (asking for proofs, and verifying
@@ -15,7 +15,7 @@ them), ``light``, ``head_file`` and ``truncation`` (the newest certified head), 
 node's word), ``connecting``, ``twins``, ``identities``, ``access_records`` and ``access``,
 ``operating`` (one node and its operator), ``window`` and ``pipeline`` (many at once), ``following``
 (streams), ``loop_thread``, ``synchronous_twins``, ``synchronous_access``, ``synchronous_operating``
-and ``synchronous`` (the blocking twin), then ``values``, ``json_values`` and ``operation_json``.
+and ``synchronous`` (the blocking twin), then ``wire``.
 ``profile`` says whom to trust, ``channels`` opens every connection, ``certificates`` names what is
 pinned, ``diagnosis`` tells why none is had.
 

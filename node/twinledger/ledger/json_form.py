@@ -115,7 +115,7 @@ def record_to_json(record: Any, /, *, without: Collection[str] = (), **extra: An
 def _enum_to_json(member: Enum) -> str | list[str]:
     if isinstance(member, Flag):
         return [str(flag.name).lower() for flag in member]
-    return member.value if isinstance(member.value, str) else member.name.lower()
+    return member.value if isinstance(member, str) else member.name.lower()
 
 
 def _message_to_json(message: Message) -> Any:

@@ -60,6 +60,10 @@ class Subject:
     role: Role | None = None
     identity: IdentityName | None = None
 
+    def to_json(self) -> str:
+        """Returns its JSON form: the subject as written."""
+        return self.text
+
     @classmethod
     @lru_cache(maxsize=4096)  # the same few occur in nearly every policy
     def parse(cls, text: str) -> Subject:

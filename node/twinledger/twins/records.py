@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import (
     IdentityName,
     MemberName,
@@ -186,6 +187,10 @@ class Property:
     section: Section
     value: CanonicalValue
     origin: Origin
+
+    def to_json(self) -> object:
+        """Returns its JSON form, in which the value keeps its type."""
+        return record_to_json(self, value=value_to_json(self.value))
 
     @classmethod
     def decode(cls, path: PropertyPath, section: Section, raw: bytes) -> Property:

@@ -7,7 +7,7 @@ import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode
-from twinledger.cli.twins.access_rendering import reason
+from twinledger.cli.twins.access import reason
 from twinledger.client import (
     AccessDecision,
     Effect,

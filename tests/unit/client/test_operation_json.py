@@ -1,11 +1,11 @@
 """Operations as JSON: every kind there and back, and every mistake named."""
 
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
-from twinledger.client.operation_json import operation_from_json, operation_to_json
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
@@ -13,8 +13,11 @@ from twinledger.consortium.governance.changes import (
     RemoveMember,
 )
 from twinledger.ledger.heads.endorsement import KeyEndorsement
+from twinledger.ledger.json_form import parse, to_json
+from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.operations.registry import read_operation
 
 EVERY_KIND = [
     operations.create_twin(
@@ -82,7 +85,7 @@ EVERY_KIND = [
 
 @pytest.mark.parametrize("operation", EVERY_KIND, ids=lambda each: each.WhichOneof("kind"))
 def test_an_operation_comes_back_from_json_as_it_was(operation: Operation) -> None:
-    assert operation_from_json(operation_to_json(operation)) == operation
+    assert operations.from_json(to_json(operation)) == operation
 
 
 def test_every_kind_of_the_contract_is_covered() -> None:
@@ -98,13 +101,13 @@ def test_the_short_forms_stand_for_changes() -> None:
         "delete": ["note"],
         "increment": {"starts": 1},
         "desired": {"flow": 15.0},
-        "changes": [{"path": "last", "set": None}],
+        "changes": [{"path": "last", "section": "reported", "set": None}],
     }
     changes = operations.changes_of(
         reported={"flow": 13.0}, desired={"flow": 15.0}, delete=["note"], increment={"starts": 1}
     )
     changes.append(operations.set_property("last", None))
-    assert operation_from_json(content) == operations.update_twin("pump-7", changes)
+    assert operations.from_json(content) == operations.update_twin("pump-7", changes)
 
 
 UPDATE: dict[str, Any] = {"operation": "update", "twin": "pump-7"}
@@ -118,7 +121,6 @@ UPDATE: dict[str, Any] = {"operation": "update", "twin": "pump-7"}
         ({}, Code.UNKNOWN_OPERATION),
         ({"operation": "explode"}, Code.UNKNOWN_OPERATION),
         ({"operation": ["create"]}, Code.UNKNOWN_OPERATION),
-        ({"operation": "create"}, Code.BAD_REQUEST),
         ({"operation": "create", "twin": 7}, Code.BAD_REQUEST),
         ({"operation": "create", "twin": "a", "colour": "red"}, Code.BAD_REQUEST),
         ({"operation": "create", "twin": "\ud800"}, Code.BAD_REQUEST),
@@ -126,25 +128,60 @@ UPDATE: dict[str, Any] = {"operation": "update", "twin": "pump-7"}
         ({**UPDATE, "expected_version": -1}, Code.BAD_REQUEST),
         ({**UPDATE, "expected_version": 2**64}, Code.BAD_REQUEST),
         ({**UPDATE, "observed_at_us": 1.5}, Code.BAD_REQUEST),
+        ({"operation": "retire", "twin": "a", "set": {"a": 1}}, Code.BAD_REQUEST),
+        ({**UPDATE, "set": [1]}, Code.BAD_REQUEST),
         ({**UPDATE, "delete": [1]}, Code.BAD_REQUEST),
-        ({**UPDATE, "changes": [{"set": 1}]}, Code.BAD_CHANGE),
-        ({**UPDATE, "changes": [{"path": "a", "set": 1, "delete": True}]}, Code.BAD_CHANGE),
-        ({**UPDATE, "changes": [{"path": "a", "delete": False}]}, Code.BAD_CHANGE),
-        ({**UPDATE, "changes": [{"path": "a", "section": "side", "set": 1}]}, Code.BAD_CHANGE),
-        ({**UPDATE, "changes": ["a"]}, Code.BAD_CHANGE),
+        ({**UPDATE, "changes": [{"path": "a", "set": 1, "delete": True}]}, Code.BAD_REQUEST),
+        ({**UPDATE, "changes": [{"path": "a", "section": "side", "set": 1}]}, Code.BAD_REQUEST),
+        ({**UPDATE, "changes": ["a"]}, Code.BAD_REQUEST),
         ({**UPDATE, "set": {"a": {"$bytes": 1}}}, Code.BAD_VALUE),
         ({**UPDATE, "set": {"a": 2**63}}, Code.BAD_VALUE),
         (
             {"operation": "admit", "identity": "a/b", "public_key": "zz", "role": "device"},
-            Code.BAD_KEY,
+            Code.BAD_REQUEST,
         ),
         (
             {"operation": "admit", "identity": "a/b", "public_key": "", "role": "king"},
-            Code.BAD_ROLE,
+            Code.BAD_REQUEST,
         ),
     ],
 )
 def test_a_mistake_has_a_code(content: Any, code: Code) -> None:
     with pytest.raises(LedgerError) as raised:
-        operation_from_json(content)
+        operations.from_json(content)
     assert raised.value.code is code
+
+
+@pytest.mark.parametrize(
+    ("content", "code"),
+    [
+        ({"operation": "create"}, Code.BAD_TWIN_ID),
+        ({**UPDATE, "changes": [{"set": 1}]}, Code.BAD_PATH),
+        ({**UPDATE, "changes": [{"path": "a", "delete": False}]}, Code.BAD_CHANGE),
+    ],
+)
+def test_an_incomplete_operation_is_refused_by_the_ledger(content: Any, code: Code) -> None:
+    operation = operations.from_json(content)
+    with pytest.raises(LedgerError) as raised:
+        read_operation(operation, Limits())
+    assert raised.value.code is code
+
+
+def test_a_fault_in_a_shorthand_is_named_by_its_path() -> None:
+    with pytest.raises(LedgerError, match=r"\[1\]\.set\.flow\[0\]: "):
+        operations.from_json({**UPDATE, "set": {"flow": [{"$bytes": 1}]}}, "[1]")
+
+
+def test_no_operation_has_a_field_that_its_json_form_reserves() -> None:
+    reserved = {"operation", "set", "delete", "increment", "desired"}
+    for kind in Operation.DESCRIPTOR.fields:
+        assert kind.message_type is not None
+        assert not reserved & set(kind.message_type.fields_by_name)
+
+
+def test_the_documented_examples_are_valid_operations() -> None:
+    page = (Path(__file__).parents[3] / "docs" / "json.md").read_text(encoding="utf-8")
+    examples = [line for line in page.splitlines() if line.startswith('{"operation"')]
+    assert examples
+    for line in examples:
+        read_operation(operations.from_json(parse(line)), Limits())

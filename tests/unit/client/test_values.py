@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from twinledger.client import Code, LedgerError, Timestamp
-from twinledger.client.json_values import parse_json, value_from_json, value_to_json
 from twinledger.client.wire import from_message, microseconds, to_message
+from twinledger.ledger.json_form import parse, value_from_json, value_to_json
 
 PLAIN = (
     st.none()
@@ -45,7 +45,7 @@ def test_a_value_comes_back_from_the_wire_as_it_was(value: Any) -> None:
 @given(VALUES)
 def test_a_value_comes_back_from_json_as_it_was(value: Any) -> None:
     text = json.dumps(value_to_json(value), allow_nan=False)
-    assert same(value_from_json(parse_json(text)), value)
+    assert same(value_from_json(parse(text)), value)
 
 
 def _sorted(value: Any) -> Any:
@@ -103,7 +103,7 @@ def test_what_no_typed_value_can_hold_is_refused(value: Any, code: Code) -> None
 )
 def test_json_is_read_strictly(text: str, code: Code) -> None:
     with pytest.raises(LedgerError) as raised:
-        parse_json(text)
+        parse(text)
     assert raised.value.code is code
 
 

@@ -18,7 +18,6 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
-from twinledger.cli.shell.rendering import receipt_json
 from twinledger.client import Ledger, TransactionReceipt
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.consortium import ConsortiumState
@@ -136,6 +135,6 @@ def propose(change: Change, as_json: bool, connection: Connection) -> None:
 
     receipt = connection.run_up_to_date(work)
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         click.echo(receipt_text(receipt))

@@ -9,7 +9,6 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
-from twinledger.cli.shell.rendering import receipt_json
 from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
 from twinledger.client.operations import submit_evidence
 from twinledger.client.records.evidence import check_for_chain
@@ -89,7 +88,7 @@ def submit(witness: str | None, file: Path | None, as_json: bool, connection: Co
 
     receipt = connection.run(work)
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         named = receipt.events[0].subject
         click.echo(f"Disqualified the witness key of {named} in block {receipt.height}.")

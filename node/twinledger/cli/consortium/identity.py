@@ -11,7 +11,6 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import new_passphrase, sealed_option
-from twinledger.cli.shell.rendering import identity_json, receipt_json
 from twinledger.client import (
     Identity,
     IdentityRecord,
@@ -21,7 +20,6 @@ from twinledger.client import (
     Rejected,
     TransactionReceipt,
 )
-from twinledger.client.operation_json import role_named
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
 from twinledger.ledger.roles import Role
 
@@ -103,7 +101,7 @@ def add(
         return await ledger.identities.admit(
             name,
             key or b"",
-            role_named(role),
+            Role[role.upper()],
             valid_from=valid_from,
             valid_until=valid_until,
             key_proof=proof,
@@ -119,7 +117,7 @@ def add(
             out.unlink(missing_ok=True)
         raise
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         click.echo(f"Admitted {name} as {role} in block {receipt.height}.")
         if public_key is None:
@@ -130,7 +128,7 @@ def _check_given(role: str, key_proof: str | None, out: Path | None) -> None:
     """Refuses what does not go with --public-key."""
     if out is not None:
         raise click.UsageError("--public-key says that there is a key; --out makes one")
-    if role_named(role) is Role.ADMIN and key_proof is None:
+    if Role[role.upper()] is Role.ADMIN and key_proof is None:
         raise click.UsageError("an admin's --public-key needs its --key-proof: keygen shows both")
 
 
@@ -147,7 +145,7 @@ def list_identities(member: str, as_json: bool, connection: Connection) -> None:
 
     found, now_us = connection.run(work)
     if as_json:
-        print_json({"identities": [identity_json(record) for record in found]})
+        print_json({"identities": found})
         return
     print_table(
         ("IDENTITY", "ROLE", "STATE", "FROM", "UNTIL", "PUBLIC KEY"),
@@ -185,7 +183,7 @@ def revoke(name: str, as_json: bool, connection: Connection) -> None:
 
     receipt = connection.signing_for(name).run(work)
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         click.echo(f"Revoked {name} in block {receipt.height}.")
 
@@ -225,7 +223,7 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
         out.unlink(missing_ok=True)
         raise
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         click.echo(f"{name} has another key since block {receipt.height}; it is in {out}.")
         click.echo(

@@ -17,7 +17,6 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
-from twinledger.cli.shell.rendering import receipt_json
 from twinledger.client import Ledger, Operation, TransactionReceipt, operations
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
@@ -117,7 +116,7 @@ def update_node(
     )
     receipt = _submit(connection, operation)
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         click.echo(f"Changed the record of {node_id} in block {receipt.height}.")
 
@@ -157,7 +156,7 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
 
     receipt = connection.run_up_to_date(work)
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         click.echo(f"Replaced {node_id} by {joining.node_id} in block {receipt.height}.")
 
@@ -178,7 +177,7 @@ def bring_node(join_file: Path, as_json: bool, connection: Connection) -> None:
     raw = read_join_file(join_file).raw
     receipt = _submit(connection, operations.bring_node(raw))
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         click.echo(f"{receipt.events[0].subject} is on record in block {receipt.height}.")
 
@@ -192,6 +191,6 @@ def _submit(connection: Connection, operation: Operation) -> TransactionReceipt:
 
 def _tell(receipt: TransactionReceipt, as_json: bool) -> None:
     if as_json:
-        print_json(receipt_json(receipt))
+        print_json(receipt)
     else:
         click.echo(receipt_text(receipt))

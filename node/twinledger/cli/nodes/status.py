@@ -13,10 +13,10 @@ from twinledger.cli.shell.connection import find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
-from twinledger.cli.shell.rendering import node_status_json
 from twinledger.client import NodeRole, NodeStatus
 from twinledger.client.connection.nodes import endpoints_named, endpoints_of
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import to_json
 from twinledger.maintenance.node_status import ask_status
 
 _METRICS: Final = {
@@ -84,7 +84,7 @@ def status(
     if metrics:
         click.echo(metrics_text(found), nl=False)
     elif as_json:
-        print_json({"running": True, **node_status_json(found)})
+        print_json({"running": True, **to_json(found)})
     else:
         _print_status(found)
 

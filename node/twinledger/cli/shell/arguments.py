@@ -6,8 +6,8 @@ from datetime import datetime
 
 import click
 
-from twinledger.client.json_values import parse_json, value_from_json
 from twinledger.client.wire import PropertyValue, microseconds
+from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -21,7 +21,7 @@ def value_of(text: str) -> PropertyValue:
         json.loads(text)
     except (ValueError, RecursionError):
         return text
-    return value_from_json(parse_json(text))
+    return json_form.value_from_json(json_form.parse(text))
 
 
 def assignments(texts: Iterable[str]) -> dict[str, PropertyValue]:

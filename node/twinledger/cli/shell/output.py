@@ -8,15 +8,17 @@ from typing import Any
 
 import click
 
+from twinledger.ledger.json_form import to_json
+
 
 def print_json(content: Any) -> None:
-    """One JSON document."""
-    click.echo(json.dumps(content, indent=2, allow_nan=False))
+    """Prints records, messages or plain data as one JSON document (docs/json.md)."""
+    click.echo(json.dumps(to_json(content), indent=2, allow_nan=False))
 
 
 def print_json_line(content: Any) -> None:
-    """One JSON document on one line, one of many."""
-    click.echo(json.dumps(content, allow_nan=False))
+    """Like `print_json`, on a single line, for commands that print many."""
+    click.echo(json.dumps(to_json(content), allow_nan=False))
 
 
 def print_fields(fields: Iterable[tuple[str, Any]]) -> None:

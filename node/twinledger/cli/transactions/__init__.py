@@ -1,1 +1,7 @@
-"""The ``cli/transactions`` package."""
+"""The commands `twinledger tx` and `twinledger block`.
+
+They submit operations that are written as JSON, and show transactions and blocks. They know no
+single kind of operation, so a new one needs no change here.
+
+Read in this order: ``tx`` (the commands), ``submitting`` (the work of `tx submit`), ``block``.
+"""

@@ -1,25 +1,28 @@
 """`twinledger block`: read blocks."""
 
+from typing import Any
+
 import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
-from twinledger.cli.shell.rendering import block_json, operation_text, outcome_text
+from twinledger.cli.shell.rendering import operation_text, outcome_text
 from twinledger.client import Block, Ledger
 from twinledger.client.records.chain import body_of
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json
 
 _HEAD = "head"
 
 
-@click.group(cls=ExampledGroup, example="twinledger block get 12 --devnet D")
-def block() -> None:
+@click.group("block", cls=ExampledGroup, example="twinledger block get 12 --devnet D")
+def block_commands() -> None:
     """Reads blocks."""
 
 
-@block.command(
+@block_commands.command(
     example="""
 twinledger block get 12 --devnet D
 twinledger block get head --json --devnet D
@@ -34,48 +37,54 @@ def get(height: str, as_json: bool, connection: Connection) -> None:
         raise LedgerError(Code.BAD_REQUEST, f"a height is a number or head, not {height!r}")
 
     async def work(ledger: Ledger) -> Block:
-        wanted = (await ledger.head()).height if height == _HEAD else int(height)
-        return await ledger.block(wanted)
+        return await ledger.block((await ledger.head()).height if height == _HEAD else int(height))
 
-    found = connection.run(work)
+    block = connection.run(work)
+    transactions = [_transaction(block, index) for index in range(len(block.transactions))]
     if as_json:
-        print_json(block_json(found))
-    else:
-        _print(found)
-
-
-def _print(found: Block) -> None:
+        extra = {"hash": block.header_hash, "kind": block.kind, "transactions": transactions}
+        print_json(record_to_json(block.header) | extra)
+        return
     print_fields(
         [
-            ("height", found.height),
-            ("hash", found.header_hash.hex()),
-            *([("kind", found.kind)] if found.kind else []),
-            ("term", found.header.term),
-            ("time", time_text(found.header.time_us)),
-            ("parent", found.header.parent_hash.hex()),
-            ("state root", found.header.state_root.hex()),
+            ("height", block.height),
+            ("hash", block.header_hash.hex()),
+            *([("kind", block.kind)] if block.kind else []),
+            ("term", block.header.term),
+            ("time", time_text(block.header.time_us)),
+            ("parent", block.header.parent_hash.hex()),
+            ("state root", block.header.state_root.hex()),
         ]
     )
-    if found.transactions:
+    if transactions:
         click.echo()
-        print_table(("INDEX", "TRANSACTION", "OUTCOME", "OPERATIONS"), map(_row, _each(found)))
+        print_table(("INDEX", "TRANSACTION", "OUTCOME", "OPERATIONS"), map(_row, transactions))
 
 
-def _each(found: Block) -> list[tuple[int, bytes, str]]:
-    pairs = zip(found.transactions, found.receipts, strict=True)
-    rows = []
-    for index, (raw, receipt) in enumerate(pairs):
-        refusal = found.refusal(index)
-        outcome = outcome_text(receipt.outcome, refusal.code if refusal else None)
-        rows.append((index, raw, outcome))
-    return rows
+def _transaction(block: Block, index: int) -> dict[str, Any]:
+    """Returns a transaction's content and outcome; only its raw bytes if it cannot be decoded."""
+    raw, refusal = block.transactions[index], block.refusal(index)
+    content: dict[str, Any] = {"transaction_id": None, "raw": raw}
+    if decoded := body_of(raw):
+        transaction_id, body = decoded
+        content = {
+            "transaction_id": transaction_id.hex(),
+            "authors": [author.identity for author in body.authors],
+            "expires_at_us": body.expires_at_us,
+            "operations": list(body.operations),
+        }
+    return {
+        "index": index,
+        **content,
+        "outcome": block.receipts[index].outcome,
+        "code": refusal.code if refusal else None,
+        "failed_operation": refusal.failed_operation if refusal else None,
+    }
 
 
-def _row(each: tuple[int, bytes, str]) -> tuple[object, ...]:
-    index, raw, outcome = each
-    found = body_of(raw)
-    if found is None:
-        return index, None, outcome, "not a transaction"
-    transaction_id, body = found
-    texts = [operation_text(operation) for operation in body.operations]
-    return index, transaction_id.hex(), outcome, "; ".join(texts)
+def _row(transaction: dict[str, Any]) -> tuple[object, ...]:
+    summary = "not a transaction"
+    if "operations" in transaction:
+        summary = "; ".join(map(operation_text, transaction["operations"]))
+    outcome = outcome_text(transaction["outcome"], transaction["code"])
+    return transaction["index"], transaction["transaction_id"], outcome, summary

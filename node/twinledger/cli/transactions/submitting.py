@@ -1,30 +1,36 @@
-"""How `tx submit` reads its lines and tells what became of each."""
+"""The work of `tx submit`: read lines of JSON, submit them, and report each outcome."""
 
 import sys
-from collections.abc import AsyncIterator, Iterable, Sequence
-from typing import Any, Self
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Self
 
 import click
 from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
+from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.output import print_json_line
-from twinledger.cli.shell.rendering import status_json
+from twinledger.cli.shell.output import print_json, print_json_line
+from twinledger.cli.shell.proving import keep, tell
 from twinledger.client import (
     Ledger,
     LedgerError,
     Operation,
     OutcomeUnknown,
+    Proof,
+    Stage,
+    TransactionReceipt,
     TransactionResult,
     Wait,
+    operations,
+    proofs,
 )
-from twinledger.client.json_values import parse_json
-from twinledger.client.operation_json import operation_from_json
+from twinledger.ledger import json_form
 
 
 class Report:
-    """Counts and prints outcomes; shows progress where a person can see it."""
+    """Counts and prints outcomes, with a progress display if standard error is a terminal."""
 
     def __init__(self, *, as_json: bool, title: str) -> None:
         self._as_json = as_json
@@ -38,7 +44,7 @@ class Report:
             disable=as_json or not sys.stderr.isatty(),
         )
         self._task = self._progress.add_task(title, total=None)
-        self._numbers: list[int] = []
+        self._line_numbers: list[int] = []  # indexed by `TransactionResult.position`
         self.done = 0
         self.failed = 0
         self.unknown = 0
@@ -53,70 +59,129 @@ class Report:
             unknown = f", {self.unknown} not known" if self.unknown else ""
             click.echo(f"{self.done} done, {self.failed} failed{unknown}.")
 
-    def sent(self, line: int) -> None:
-        """The transaction of this line has been handed over; positions count up from 0."""
-        self._numbers.append(line)
-        self._progress.update(self._task, total=len(self._numbers))
+    def add_sent(self, line_number: int) -> None:
+        """Records that the transaction of this line was passed to the SDK."""
+        self._line_numbers.append(line_number)
+        self._progress.update(self._task, total=len(self._line_numbers))
 
-    def take(self, outcome: TransactionResult) -> None:
-        """Prints what became of one transaction."""
-        line = self._numbers[outcome.position]
+    def add_outcome(self, outcome: TransactionResult) -> None:
+        """Counts and prints the outcome of one transaction."""
+        line_number, error = self._line_numbers[outcome.position], outcome.error
         self._progress.advance(self._task)
-        if outcome.error is None:
+        if error is None:
             self.done += 1
-        elif isinstance(outcome.error, OutcomeUnknown):
+        elif isinstance(error, OutcomeUnknown):
             self.unknown += 1
         else:
             self.failed += 1
         if self._as_json:
-            print_json_line(_outcome_json(line, outcome))
-        elif outcome.error is not None:
-            said = f"line {line}: {outcome.error}\n  Next: {outcome.error.next_step}"
-            click.echo(said, err=True)
+            print_json_line(
+                {
+                    "line": line_number,
+                    "transaction_id": outcome.transaction.id,
+                    "stage": outcome.status.stage if outcome.status else None,
+                    "receipt": outcome.status.receipt if outcome.status else None,
+                    "error": error_json(error) if error else None,
+                }
+            )
+        elif error is not None:
+            click.echo(f"line {line_number}: {error}\n  Next: {error.next_step}", err=True)
 
 
-def _outcome_json(line: int, outcome: TransactionResult) -> dict[str, Any]:
-    known: dict[str, Any] = {"stage": None, "receipt": None}
-    if outcome.status is not None:
-        known = status_json(outcome.status)
-    return {
-        "line": line,
-        **known,
-        "transaction_id": outcome.transaction.id.hex(),
-        "error": error_json(outcome.error) if outcome.error else None,
-    }
+def _transactions(lines: Iterable[str]) -> Iterator[tuple[int, list[Operation]]]:
+    """Yields the number and the operations of each line that is not blank.
+
+    Raises:
+        LedgerError: A line is invalid. The error names it.
+    """
+    for number, line in enumerate(lines, 1):
+        if not line.strip():
+            continue
+        try:
+            content = json_form.parse(line)
+            if isinstance(content, list):
+                yield number, [operations.from_json(e, f"[{i}]") for i, e in enumerate(content)]
+            else:
+                yield number, [operations.from_json(content)]
+        except LedgerError as error:
+            detail = f"line {number}: {error.detail}" if error.detail else f"line {number}"
+            raise LedgerError(error.code, detail) from error
 
 
 async def submit_lines(
     ledger: Ledger, lines: Iterable[str], report: Report, *, wait: Wait, window: int
 ) -> None:
-    """Submits every line; a line that is not right ends it, once those before have outcomes.
+    """Submits every line as a transaction, with up to `window` of them in flight.
 
     Raises:
-        LedgerError: naming the line that is not right.
+        LedgerError: A line is invalid. The lines before it have their outcomes by then.
     """
 
-    async def items() -> AsyncIterator[Sequence[Operation]]:
-        for number, line in enumerate(lines, 1):
-            if line.strip():
-                item = operations_of(number, line)
-                report.sent(number)
-                yield item
+    async def transactions() -> AsyncIterator[Sequence[Operation]]:
+        for number, transaction in _transactions(lines):
+            report.add_sent(number)
+            yield transaction
 
-    async for outcome in ledger.submit_many(items(), window=window, wait=wait):
-        report.take(outcome)
+    async for outcome in ledger.submit_many(transactions(), window=window, wait=wait):
+        report.add_outcome(outcome)
 
 
-def operations_of(number: int, line: str) -> list[Operation]:
-    """The operations of one line.
+def submit_with_receipt(
+    lines: Iterable[str], out: Path, connection: Connection, *, as_json: bool
+) -> None:
+    """Submits one transaction, waits until its block is certified, and writes the verified proof.
 
     Raises:
-        LedgerError: what is wrong, and in which line.
+        LedgerError: The transaction had no effect, or it had one that cannot be proven yet. The
+            error says which.
+        click.FileError: The file cannot be written. That is checked before submitting.
     """
+    transactions = [transaction for _, transaction in _transactions(lines)]
+    if len(transactions) != 1:
+        raise click.UsageError(f"--receipt is for one transaction, not {len(transactions)}")
+    _check_writable(out)
+
+    async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
+        transaction = ledger.sign(*transactions[0])
+        receipt = await ledger.send(transaction)
+        try:
+            # This sends the same bytes again, so from here on only the proof can fail.
+            receipt = await ledger.send(transaction, certified=True)
+            return receipt, await ledger.prove(proofs.transaction(receipt.transaction_id))
+        except LedgerError as error:
+            detail = _with_effect_note(error.detail, receipt)
+            raise LedgerError(error.code, detail, error.retry_after_us) from error
+
+    receipt, proof = connection.run(work)
     try:
-        content = parse_json(line)
-        operations = content if isinstance(content, list) else [content]
-        return [operation_from_json(each) for each in operations]
-    except LedgerError as error:
-        detail = f"line {number}: {error.detail}" if error.detail else f"line {number}"
-        raise LedgerError(error.code, detail) from error
+        keep(proof, out)
+    except click.FileError as error:
+        raise click.FileError(str(out), _with_effect_note(error.message, receipt)) from error
+    if as_json:
+        status = {"transaction_id": receipt.transaction_id, "stage": Stage.CERTIFIED}
+        print_json(
+            {**status, "file": out, "bytes": len(proof.raw), "proof": proof.proven.as_json()}
+        )
+    else:
+        tell(proof, out)
+
+
+def _check_writable(out: Path) -> None:
+    """Raises FileError if the file cannot be written. Its content is left as it is."""
+    existed = out.exists()
+    try:
+        out.open("ab").close()
+    except OSError as error:
+        raise click.FileError(str(out), error.strerror) from error
+    if not existed:
+        out.unlink()
+
+
+def _with_effect_note(problem: str, receipt: TransactionReceipt) -> str:
+    """Adds that the transaction took effect, so that the user does not submit it a second time."""
+    transaction_id = receipt.transaction_id.hex()
+    note = (
+        f"transaction {transaction_id} took effect in block {receipt.height} all the same, "
+        f"only its proof is missing: twinledger tx prove {transaction_id} --out FILE"
+    )
+    return f"{problem}; {note}" if problem else note

@@ -1,1 +1,8 @@
-"""The ``cli/twins`` package."""
+"""The commands `twinledger twin` and `twinledger access`.
+
+They turn arguments into calls of the SDK and print the results. They decide nothing about twins,
+and only the command line imports them.
+
+Read in this order: ``commands`` (the `twin` group), ``writing``, ``reading``, ``proving``,
+``access``.
+"""

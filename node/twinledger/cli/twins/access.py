@@ -1,19 +1,49 @@
-"""`twinledger access`: who may do what to a twin, and why."""
+"""`twinledger access`: show, explain and change who may do what to a twin."""
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final
 
 import click
 
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.connection import Connection, also_sign_option, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json
-from twinledger.cli.twins import access_changing
-from twinledger.cli.twins.access_rendering import (
-    explanation_json,
-    policy_json,
-    print_explanation,
-    print_policy,
+from twinledger.cli.shell.options import expected_version_option, json_option
+from twinledger.cli.shell.output import print_json, print_table, time_text
+from twinledger.cli.twins.writing import submits
+from twinledger.client import (
+    AccessDecision,
+    Effect,
+    Ground,
+    Operation,
+    Permission,
+    Rule,
+    SignOff,
+    operations,
 )
-from twinledger.client import Explanation, Ledger, TwinPolicy
+from twinledger.ledger.json_form import record_to_json, to_json
+
+_GROUNDS: Final = {
+    Ground.OWNER_ADMIN: "the owner's admins always administer and read its twins",
+    Ground.READS_ALL: "admins and auditors of every member read everything",
+    Ground.CLOSED: "no rule grants it",
+}
+
+_PERMISSION = click.Choice([name.lower() for name in Permission.__members__])
+
+_TWIN = click.argument("twin_id", metavar="TWIN")
+_SUBJECT = click.argument("subject")
+_PERMISSIONS = click.argument(
+    "permissions", metavar="PERMISSION...", nargs=-1, required=True, type=_PERMISSION
+)
+_PATH = click.option("--path", default="", help="A part of the twin. Default: the whole twin.")
+_UNTIL = click.option(
+    "--until",
+    "expires_at",
+    callback=time_of,
+    metavar="TIME",
+    help="When it expires: ISO 8601 with a zone, or microseconds since 1970.",
+)
 
 
 @click.group(
@@ -27,25 +57,27 @@ def access() -> None:
     """Grants, revokes and explains who may do what to a twin.
 
     SUBJECT is everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. A
-    path is reported, desired or relationship, and perhaps what lies below: reported/motor/speed.
+    path is reported, desired or relationship, or a path below those: reported/motor/speed.
     """
 
 
 @access.command("list", example="twinledger access list pump-7 --devnet D")
-@click.argument("twin_id", metavar="TWIN")
+@_TWIN
 @json_option
 @connection_options
 def list_rules(twin_id: str, as_json: bool, connection: Connection) -> None:
     """Shows a twin's rules and sign-offs, as far as you may see them."""
-
-    async def work(ledger: Ledger) -> TwinPolicy:
-        return await ledger.access.policy(twin_id)
-
-    found = connection.run(work)
+    policy = connection.run(lambda ledger: ledger.access.policy(twin_id))
     if as_json:
-        print_json(policy_json(found))
-    else:
-        print_policy(twin_id, found)
+        print_json(policy)
+        return
+    click.echo(f"{twin_id}, owned by {policy.owner}, at height {policy.height}")
+    for line in (*map(_rule_text, policy.rules), *map(_sign_off_text, policy.sign_offs)):
+        click.echo(f"  {line}")
+    if policy.partial:
+        click.echo("  and more, which you may not see")
+    elif not (policy.rules or policy.sign_offs):
+        click.echo("  nothing beside the default rules")
 
 
 @access.command(
@@ -55,34 +87,197 @@ twinledger access explain utility/gateway-1 pump-7 --devnet D
 """
 )
 @click.argument("about", metavar="IDENTITY")
-@click.argument("twin_id", metavar="TWIN")
+@_TWIN
 @click.argument("path", default="")
 @json_option
 @connection_options
 def explain(about: str, twin_id: str, path: str, as_json: bool, connection: Connection) -> None:
-    """Tells what an identity may do at a path of a twin, and the rule that decides it.
+    """Shows what an identity may do at a path of a twin, and which rule decides it.
 
-    Without a PATH it is about the whole twin. About others than yourself you may ask when you
-    administer the twin, or read everything.
+    Without a PATH it covers the whole twin. You may ask about another identity only if you
+    administer the twin or may read everything.
     """
-
-    async def work(ledger: Ledger) -> Explanation:
-        return await ledger.access.explain(twin_id, path, identity=about)
-
-    found = connection.run(work)
+    explanation = connection.run(
+        lambda ledger: ledger.access.explain(twin_id, path, identity=about)
+    )
     if as_json:
-        print_json({"identity": about, "twin": twin_id, "path": path, **explanation_json(found)})
+        decisions = [
+            record_to_json(each, permission=_permission_text(each.permission), because=reason(each))
+            for each in explanation.decisions
+        ]
+        question = {"identity": about, "twin": twin_id, "path": path}
+        print_json(question | record_to_json(explanation, decisions=decisions))
         return
-    click.echo(f"{about}, of {path or 'the whole'} of {twin_id}, at height {found.height}")
-    print_explanation(found)
+    click.echo(f"{about}, of {path or 'the whole'} of {twin_id}, at height {explanation.height}")
+    rows = [
+        (_permission_text(each.permission), "yes" if each.allowed else "no", reason(each))
+        for each in explanation.decisions
+    ]
+    print_table(("MAY", "ANSWER", "BECAUSE"), rows)
 
 
-for _command in (
-    access_changing.grant,
-    access_changing.revoke,
-    access_changing.drop,
-    access_changing.sign_off,
-    access_changing.lift,
-    access_changing.transfer,
-):
-    access.add_command(_command)
+def _changes_policy(build: Callable[..., Operation]) -> Callable[..., Any]:
+    """Like `submits`, with `--expected-version` and `--also-sign`."""
+    return expected_version_option(also_sign_option(submits(build)))
+
+
+@access.command(
+    example="""
+twinledger access grant pump-7 member:maintenance read write --path reported/motor --devnet D
+twinledger access grant pump-7 identity:regulator/eve read --until 2027-01-01T00:00Z --devnet D
+""",
+)
+@_TWIN
+@_SUBJECT
+@_PERMISSIONS
+@_PATH
+@_UNTIL
+@_changes_policy
+def grant(
+    twin_id: str, permissions: Sequence[str], expected_version: int | None, **terms: Any
+) -> Operation:
+    """Grants permissions, replacing any earlier grant to this subject at this path."""
+    rule = operations.rule(effect=Effect.GRANT, permissions=_permissions(permissions), **terms)
+    return operations.put_rule(twin_id, rule, expected_version=expected_version)
+
+
+@access.command(
+    example="twinledger access revoke pump-7 everyone:device write --path desired --devnet D",
+)
+@_TWIN
+@_SUBJECT
+@_PERMISSIONS
+@_PATH
+@_UNTIL
+@_changes_policy
+def revoke(
+    twin_id: str, permissions: Sequence[str], expected_version: int | None, **terms: Any
+) -> Operation:
+    """Revokes permissions that a rule at this path or above it grants.
+
+    This adds a rule, which stays in force until it expires or is dropped. To undo a grant and
+    change nothing else, drop the grant instead.
+    """
+    rule = operations.rule(effect=Effect.REVOKE, permissions=_permissions(permissions), **terms)
+    return operations.put_rule(twin_id, rule, expected_version=expected_version)
+
+
+@access.command(
+    example="twinledger access drop pump-7 member:maintenance --path reported/motor --devnet D",
+)
+@_TWIN
+@_SUBJECT
+@_PATH
+@click.option(
+    "--effect",
+    type=click.Choice(to_json(list(Effect))),
+    default="grant",
+    show_default=True,
+    help="Whether to drop the rule that grants or the rule that revokes.",
+)
+@_changes_policy
+def drop(effect: str, **arguments: Any) -> Operation:
+    """Removes a rule from the policy: a grant, or with --effect revoke a revocation."""
+    return operations.delete_rule(effect=Effect[effect.upper()], **arguments)
+
+
+@access.command(
+    "sign-off",
+    example="""
+twinledger access sign-off pump-7 2 member:utility member:maintenance --for transfer --devnet D
+""",
+)
+@_TWIN
+@click.argument("required", type=click.IntRange(1))
+@click.argument("parties", metavar="PARTY...", nargs=-1, required=True)
+@click.option(
+    "--for",
+    "permissions",
+    type=_PERMISSION,
+    multiple=True,
+    required=True,
+    help="The permission whose use needs the signatures. Repeat it for several.",
+)
+@_PATH
+@_UNTIL
+@_changes_policy
+def sign_off(
+    twin_id: str, permissions: Sequence[str], expected_version: int | None, **terms: Any
+) -> Operation:
+    """Demands that REQUIRED of the parties sign; each author counts for one of them.
+
+    A PARTY is member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. Changing a sign-off needs the
+    signatures that it currently demands.
+    """
+    demand = operations.sign_off(permissions=_permissions(permissions), **terms)
+    return operations.put_sign_off(twin_id, demand, expected_version=expected_version)
+
+
+@access.command(
+    example="twinledger access lift pump-7 --also-sign D/keys/maintenance.admin.key --devnet D",
+)
+@_TWIN
+@_PATH
+@_changes_policy
+def lift(twin_id: str, path: str, expected_version: int | None) -> Operation:
+    """Removes the sign-off at a path. This needs the signatures that it demands."""
+    return operations.delete_sign_off(twin_id, path=path, expected_version=expected_version)
+
+
+@access.command(
+    example="""
+twinledger access transfer pump-7 maintenance \\
+    --also-sign D/keys/maintenance.admin.key --devnet D
+""",
+)
+@_TWIN
+@click.argument("new_owner", metavar="MEMBER")
+@_changes_policy
+def transfer(twin_id: str, new_owner: str, expected_version: int | None) -> Operation:
+    """Transfers a twin to another member. An admin or operator of that member must sign too.
+
+    Its rules and sign-offs stay as they are.
+    """
+    return operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
+
+
+def _permissions(names: Sequence[str]) -> list[Permission]:
+    return [Permission[name.upper()] for name in names]
+
+
+def reason(decision: AccessDecision) -> str:
+    """Returns a sentence with the ground or the deciding rule, and any sign-offs that apply."""
+    if decision.rule is None:
+        sentence = _GROUNDS[decision.ground]
+    else:
+        kind = "default rule" if decision.ground is Ground.DEFAULT else "rule of the policy"
+        sentence = f"{kind}: {_rule_text(decision.rule)}"
+    if decision.allowed:
+        sentence += "".join(f"; but {_sign_off_text(each)}" for each in decision.sign_offs)
+    return sentence
+
+
+def _rule_text(rule: Rule) -> str:
+    may = "may" if rule.effect is Effect.GRANT else "may not"
+    return f"{rule.subject.text} {may} {_scope_text(rule)}"
+
+
+def _sign_off_text(demand: SignOff) -> str:
+    parties = _enumerated([party.text for party in demand.parties])
+    return f"{demand.required} of {parties} must sign to {_scope_text(demand)}"
+
+
+def _scope_text(entry: Rule | SignOff) -> str:
+    """Returns the permissions, path and expiry: `read and write the whole twin until ...`."""
+    part = f"at and below {entry.path}" if entry.path else "the whole twin"
+    expiry = "" if entry.expires_at_us is None else f" until {time_text(entry.expires_at_us)}"
+    return f"{_permission_text(entry.permissions)} {part}{expiry}"
+
+
+def _permission_text(permissions: Permission) -> str:
+    return _enumerated(to_json(permissions))
+
+
+def _enumerated(names: Sequence[str]) -> str:
+    *most, last = names
+    return f"{', '.join(most)} and {last}" if most else last

@@ -19,7 +19,7 @@ twinledger twin get pump-7
 def twin() -> None:
     """Changes, reads, watches and proves twins.
 
-    A VALUE is JSON if it is JSON, else text: 13 is an int, 13.0 a double, true a bool, on a text.
+    A VALUE is read as JSON, or else as text: 13 is an int, 13.0 a double, true a bool, on is text.
     Bytes are {"$bytes": "base64"}, times {"$time_us": microseconds since 1970}.
     """
 

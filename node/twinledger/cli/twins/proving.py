@@ -1,14 +1,13 @@
-"""`twinledger twin prove`: a file that proves what is claimed of a twin."""
+"""`twinledger twin prove`: write a file that proves a claim about a twin."""
 
 from pathlib import Path
-from typing import Any
 
 import click
 
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.client import Question, proofs
+from twinledger.client import proofs
 
 _SECTIONS = ("reported/", "desired/", "relationship/")
 
@@ -28,24 +27,30 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
     "--property",
     "path",
     metavar="PATH",
-    help="Only this one: a path, or desired/PATH or relationship/NAME/TARGET.",
+    help="Prove only this property: PATH, desired/PATH or relationship/NAME/TARGET.",
 )
-@click.option("--at", type=click.IntRange(min=0), metavar="HEIGHT", help="After this block.")
-@click.option("--absent", is_flag=True, help="That there is no such twin.")
-@click.option("--history", is_flag=True, help="With every update that it ever had.")
+@click.option(
+    "--at",
+    "height",
+    type=click.IntRange(min=0),
+    metavar="HEIGHT",
+    help="As of the block at this height.",
+)
+@click.option("--absent", is_flag=True, help="Prove that there is no such twin.")
+@click.option("--history", is_flag=True, help="Include every update that it ever had.")
 @click.option(
     "--silent-between",
     "silent",
     type=click.IntRange(min=0),
     nargs=2,
     metavar="H1 H2",
-    help="That it had no update between the blocks of these heights.",
+    help="Prove that it had no update between the blocks of these heights.",
 )
 @proof_options
 def prove(
     twin_id: str,
     path: str | None,
-    at: int | None,
+    height: int | None,
     absent: bool,
     history: bool,
     silent: tuple[int, int] | None,
@@ -54,28 +59,24 @@ def prove(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Writes a file that proves a claim about a twin, having verified it.
+    """Verifies a proof of a claim about a twin, and writes it to a file.
 
-    Whole twin by default, as of the newest certified block. Whoever gets the file checks it with
-    `twinledger verify`, offline and without trusting the node that made it.
+    By default it proves the whole twin, as of the newest certified block. Anyone can check the file
+    with `twinledger verify`, offline and without trusting the node that made it.
     """
-    question = _question(twin_id, path, at, absent, history, silent)
-    write_proof(question, head, out, connection, as_json=as_json)
-
-
-def _question(twin_id: str, path: str | None, at: int | None, *kinds: Any) -> Question:
-    absent, history, silent = kinds
     if sum((absent, history, bool(silent), path is not None)) > 1:
         raise click.UsageError("a proof is of one claim: leave the other options out")
+    if silent and height is not None:
+        raise click.UsageError("--silent-between names its heights itself")
     if silent:
-        if at is not None:
-            raise click.UsageError("--silent-between names its heights itself")
-        return proofs.silence(twin_id, *silent)
-    if absent:
-        return proofs.absent(twin_id, at=at)
-    if history:
-        return proofs.history(twin_id, at=at)
-    if path is not None:
+        question = proofs.silence(twin_id, *silent)
+    elif absent:
+        question = proofs.absent(twin_id, at=height)
+    elif history:
+        question = proofs.history(twin_id, at=height)
+    elif path is not None:
         key = path if path.startswith(_SECTIONS) else f"reported/{path}"
-        return proofs.twin_property(twin_id, key, at=at)
-    return proofs.twin(twin_id, at=at)
+        question = proofs.twin_property(twin_id, key, at=height)
+    else:
+        question = proofs.twin(twin_id, at=height)
+    write_proof(question, head, out, connection, as_json=as_json)

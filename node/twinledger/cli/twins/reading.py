@@ -1,4 +1,4 @@
-"""The verbs of `twinledger twin` that read twins."""
+"""The `twinledger twin` commands that read twins."""
 
 from contextlib import aclosing
 from typing import Any
@@ -15,15 +15,9 @@ from twinledger.cli.shell.output import (
     print_table,
     time_text,
 )
-from twinledger.cli.shell.rendering import (
-    operation_text,
-    trace_json,
-    twin_json,
-    twin_summary_json,
-    update_json,
-    value_text,
-)
-from twinledger.client import Cursor, Direction, Ledger, Trace, Twin, TwinUpdate
+from twinledger.cli.shell.rendering import operation_text, value_text
+from twinledger.client import Cursor, Direction, Ledger, Twin, TwinUpdate
+from twinledger.ledger.json_form import record_to_json
 
 
 @click.command(cls=ExampledCommand, example="twinledger twin get pump-7 --devnet D")
@@ -32,31 +26,27 @@ from twinledger.client import Cursor, Direction, Ledger, Trace, Twin, TwinUpdate
 @connection_options
 def get(twin_id: str, as_json: bool, connection: Connection) -> None:
     """Shows a twin: its properties, where each value came from, and its relationships."""
-
-    async def work(ledger: Ledger) -> Twin:
-        return await ledger.twins.get(twin_id)
-
-    found = connection.run(work)
+    twin = connection.run(lambda ledger: ledger.twins.get(twin_id))
     if as_json:
-        print_json(twin_json(found))
+        print_json(twin)
     else:
-        _print_twin(found)
+        _print_twin(twin)
 
 
-def _print_twin(found: Twin) -> None:
+def _print_twin(twin: Twin) -> None:
     print_fields(
         [
-            ("twin", found.id),
-            ("model", found.model or None),
-            ("owner", found.owner),
-            ("version", found.version),
-            ("retired", "yes" if found.retired else "no"),
-            ("successor", found.successor),
-            ("history head", found.history_head.hex()),
-            ("at height", found.height),
+            ("twin", twin.id),
+            ("model", twin.model or None),
+            ("owner", twin.owner),
+            ("version", twin.version),
+            ("retired", "yes" if twin.retired else "no"),
+            ("successor", twin.successor),
+            ("history head", twin.history_head.hex()),
+            ("at height", twin.height),
         ]
     )
-    if found.properties:
+    if twin.properties:
         click.echo()
         print_table(
             ("PROPERTY", "SIDE", "VALUE", "BY", "OBSERVED", "BLOCK TIME"),
@@ -69,19 +59,19 @@ def _print_twin(found: Twin) -> None:
                     time_text(each.origin.observed_at_us),
                     time_text(each.origin.block_time_us),
                 )
-                for each in found.properties
+                for each in twin.properties
             ],
         )
-    if found.relationships:
+    if twin.relationships:
         click.echo()
-        rows = [(each.name, each.target_id) for each in found.relationships]
+        rows = [(each.name, each.target_id) for each in twin.relationships]
         print_table(("RELATIONSHIP", "TARGET"), rows)
 
 
 @click.command(
     "list", cls=ExampledCommand, example="twinledger twin list --prefix pump- --devnet D"
 )
-@click.option("--prefix", default="", help="Only ids that begin so.")
+@click.option("--prefix", default="", help="Only ids with this prefix.")
 @click.option("--owner", default="", help="Only twins of this member.")
 @click.option("--model", default="", help="Only twins of this model.")
 @click.option("--active", is_flag=True, help="Leave retired twins out.")
@@ -93,40 +83,46 @@ def list_twins(
     """Lists twins in the order of their ids."""
 
     async def work(ledger: Ledger) -> list[Twin]:
-        twins = ledger.twins.list(prefix=prefix, owner=owner, model=model, only_active=active)
-        return [twin async for twin in twins]
+        listing = ledger.twins.list(prefix=prefix, owner=owner, model=model, only_active=active)
+        return [twin async for twin in listing]
 
-    found = connection.run(work)
+    twins = connection.run(work)
     if as_json:
-        print_json({"twins": [twin_summary_json(twin) for twin in found]})
+        details = ("properties", "relationships", "height", "partial")
+        print_json({"twins": [record_to_json(twin, without=details) for twin in twins]})
         return
     print_table(
         ("TWIN", "OWNER", "VERSION", "STATE", "MODEL"),
         [
             (twin.id, twin.owner, twin.version, "retired" if twin.retired else "-", twin.model)
-            for twin in found
+            for twin in twins
         ],
     )
 
 
 @click.command(cls=ExampledCommand, example="twinledger twin history pump-7 --devnet D")
 @click.argument("twin_id", metavar="ID")
-@click.option("--after-version", type=click.IntRange(min=0), default=0, help="Only later ones.")
+@click.option(
+    "--after-version",
+    type=click.IntRange(min=0),
+    default=0,
+    help="Only updates after this version.",
+)
 @json_option
 @connection_options
 def history(twin_id: str, after_version: int, as_json: bool, connection: Connection) -> None:
-    """Shows every update of a twin, oldest first: who, when by two clocks, and what."""
+    """Shows every update of a twin, oldest first, with its authors and times."""
 
     async def work(ledger: Ledger) -> list[TwinUpdate]:
-        updates = ledger.twins.history(twin_id, after_version=after_version)
-        return [update async for update in updates]
+        stream = ledger.twins.history(twin_id, after_version=after_version)
+        return [update async for update in stream]
 
-    found = connection.run(work)
+    updates = connection.run(work)
     if as_json:
-        print_json({"twin": twin_id, "updates": [update_json(update) for update in found]})
+        print_json({"twin": twin_id, "updates": updates})
         return
     print_table(
-        ("VERSION", "PLACE", "BLOCK TIME", "OBSERVED", "BY", "WHAT"), [_row(u) for u in found]
+        ("VERSION", "POSITION", "BLOCK TIME", "OBSERVED", "BY", "OPERATION"), map(_row, updates)
     )
 
 
@@ -151,7 +147,7 @@ def _row(update: TwinUpdate) -> tuple[Any, ...]:
     type=click.Choice([each.value for each in Direction]),
     default=Direction.DOWNSTREAM.value,
     show_default=True,
-    help="From source to target, or back.",
+    help="Downstream follows relationships from source to target, upstream in reverse.",
 )
 @click.option("--depth", type=click.IntRange(1, 1000), default=10, show_default=True)
 @click.option("--name", "names", multiple=True, help="Follow only relationships of this name.")
@@ -165,19 +161,18 @@ def trace(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Shows what lies down or up the relationships of a twin, nearest first."""
-
-    async def work(ledger: Ledger) -> Trace:
-        way = Direction(direction)
-        return await ledger.twins.trace(twin_id, way, max_depth=depth, names=names)
-
-    found = connection.run(work)
+    """Shows the twins downstream or upstream of a twin, nearest first."""
+    result = connection.run(
+        lambda ledger: ledger.twins.trace(
+            twin_id, Direction(direction), max_depth=depth, names=names
+        )
+    )
     if as_json:
-        print_json(trace_json(found))
+        print_json(result)
         return
-    for twin in found.twins:
+    for twin in result.twins:
         click.echo("  " * twin.depth + twin.id + (f"  ({twin.model})" if twin.model else ""))
-    if found.truncated:
+    if result.truncated:
         click.echo("... and maybe more: beyond --depth, or changed and not certified yet", err=True)
 
 
@@ -189,9 +184,9 @@ twinledger twin watch --prefix pump- --after 12:0 --limit 100 --json --devnet D
 """,
 )
 @click.argument("twin_ids", nargs=-1, metavar="[ID]...")
-@click.option("--prefix", default="", help="Only ids that begin so.")
+@click.option("--prefix", default="", help="Only ids with this prefix.")
 @click.option("--after", metavar="HEIGHT:INDEX", help="Begin after this cursor, not now.")
-@click.option("--limit", type=click.IntRange(min=1), help="Stop after so many updates.")
+@click.option("--limit", type=click.IntRange(min=1), help="Stop after this many updates.")
 @json_option
 @connection_options
 def watch(
@@ -202,19 +197,19 @@ def watch(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Shows updates as they happen, until Ctrl-C; nothing is left out when a node is lost.
+    """Shows updates as they happen, until Ctrl-C; none is missed if a node fails.
 
     With --json one object a line; its `cursor` is where to resume with --after.
     """
     cursor = Cursor.parse(after) if after else None
 
     async def work(ledger: Ledger) -> None:
-        shown = 0
+        count = 0
         async with aclosing(ledger.watch(*twin_ids, prefix=prefix, after=cursor)) as updates:
             async for update in updates:
                 _print_update(update, as_json)
-                shown += 1
-                if shown == limit:
+                count += 1
+                if count == limit:
                     return
 
     connection.run(work)
@@ -222,8 +217,8 @@ def watch(
 
 def _print_update(update: TwinUpdate, as_json: bool) -> None:
     if as_json:
-        print_json_line(update_json(update))
+        print_json_line(update)
         return
-    by = ",".join(update.origin.authors)
-    what = operation_text(update.operation)
-    click.echo(f"{update.cursor}  {update.twin_id}  v{update.version}  {by}  {what}")
+    authors = ",".join(update.origin.authors)
+    summary = operation_text(update.operation)
+    click.echo(f"{update.cursor}  {update.twin_id}  v{update.version}  {authors}  {summary}")

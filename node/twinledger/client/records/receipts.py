@@ -3,10 +3,11 @@
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Any, Final
 
 from twinledger.client.wire import request
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.receipt import Event, EventKind, Outcome
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
@@ -20,6 +21,10 @@ class Cursor:
 
     def __str__(self) -> str:
         return f"{self.height}:{self.index}"
+
+    def to_json(self) -> str:
+        """Returns its JSON form: the text that `parse` reads."""
+        return str(self)
 
     @classmethod
     def parse(cls, text: str) -> "Cursor":
@@ -80,6 +85,10 @@ class TransactionReceipt:
     def committed(self) -> bool:
         """Whether it had its effect."""
         return self.outcome is Outcome.COMMITTED
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, which includes the cursor."""
+        return record_to_json(self, cursor=self.cursor)
 
     @classmethod
     def from_message(cls, message: block_pb2.Receipt) -> "TransactionReceipt":

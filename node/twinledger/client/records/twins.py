@@ -2,10 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.wire import PropertyValue, from_message
+from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import IdentityName, PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.records import Origin, Property, Relationship
@@ -77,6 +79,12 @@ class Twin:
     def desired(self) -> dict[str, PropertyValue]:
         """What somebody wants it to be, by path."""
         return self._values(Section.DESIRED)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, which also has the values by path."""
+        reported = {path: value_to_json(value) for path, value in self.reported.items()}
+        desired = {path: value_to_json(value) for path, value in self.desired.items()}
+        return record_to_json(self, reported=reported, desired=desired)
 
     def _values(self, section: Section) -> dict[str, PropertyValue]:
         return {each.path: each.value for each in self.properties if each.section is section}

@@ -14,7 +14,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.checking.rendering import plural, shown_operation, time_text
+from twinledger.proofs.checking.rendering import operation_json, plural, time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, introduction, twin_facts, whole_twin
@@ -80,10 +80,10 @@ def _update_facts(
             "version": version,
             "transaction_id": update.transaction.hex(),
             "height": update.height,
-            "time": time_text(update.time.us),
+            "block_time_us": update.time.us,
             "pruned": update.transaction not in authors,
             "authors": list(authors.get(update.transaction, ())),
-            "operation": shown_operation(bodies[update.transaction].body, update.operation)
+            "operation": operation_json(bodies[update.transaction].body, update.operation)
             if update.transaction in authors
             else None,
         }

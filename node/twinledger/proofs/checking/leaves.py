@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from twinledger.ledger.canonical import CanonicalValue, decode
+from twinledger.ledger.canonical import CanonicalValue, Timestamp, decode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.checking.rendering import shown_value
+from twinledger.ledger.json_form import value_to_json
 from twinledger.proofs.claims import DisclosedLeaf
 from twinledger.twins import state_kinds
 from twinledger.twins.tree import TwinLeaf
@@ -26,7 +26,7 @@ def shown(leaf: DisclosedLeaf) -> dict[str, Any]:
     key = leaf.key.decode("ascii", "backslashreplace")
     record = _record(leaf)
     origin = record.pop("origin")
-    return {"key": key, **{name: shown_value(item) for name, item in record.items()}, **origin}
+    return {"key": key, **{name: value_to_json(item) for name, item in record.items()}, **origin}
 
 
 def all_shown(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
@@ -54,12 +54,16 @@ def _record(leaf: DisclosedLeaf) -> dict[str, Any]:
             **rest,
         }:
             origin = {
-                "authors": shown_value(authors),
+                "authors": value_to_json(authors),
                 "transaction_id": transaction.hex(),
                 "height": height,
-                "block_time": shown_value(block_time),
-                "observed_at": shown_value(observed_at),
+                "block_time_us": _microseconds(block_time),
+                "observed_at_us": _microseconds(observed_at),
             }
             return {"origin": origin, **{str(name): item for name, item in rest.items()}}
         case _:
             raise LedgerError(Code.PROOF_PROPERTY, "a leaf's record is none of the twin's")
+
+
+def _microseconds(time: CanonicalValue) -> int | None:
+    return time.us if isinstance(time, Timestamp) else None
