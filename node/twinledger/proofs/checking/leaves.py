@@ -1,4 +1,4 @@
-"""Telling what disclosed leaves of a twin's tree say, once hashes have pinned them."""
+"""Converts the disclosed leaves of a twin's tree to JSON, after their hashes were checked."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from twinledger.twins.tree import TwinLeaf
 
 
 def twin_leaf(leaf: DisclosedLeaf) -> TwinLeaf:
-    """The leaf as the twin's tree hashes it."""
+    """Returns the leaf in the form that the twin's tree hashes."""
     return TwinLeaf(leaf.key, leaf.salt, leaf.record)
 
 
-def shown(leaf: DisclosedLeaf) -> dict[str, Any]:
-    """One leaf for programs: what it says, who wrote it, and both clocks.
+def leaf_json(leaf: DisclosedLeaf) -> dict[str, Any]:
+    """Returns one leaf as JSON: its content, its authors, the block time and the observed time.
 
     Raises:
-        LedgerError: PROOF_PROPERTY, when its record is none.
+        LedgerError: PROOF_PROPERTY if its record is malformed.
     """
     key = leaf.key.decode("ascii", "backslashreplace")
     record = _record(leaf)
@@ -29,12 +29,14 @@ def shown(leaf: DisclosedLeaf) -> dict[str, Any]:
     return {"key": key, **{name: value_to_json(item) for name, item in record.items()}, **origin}
 
 
-def all_shown(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
-    """All leaves for programs, in one list for each kind; PROOF_PROPERTY for an unknown kind."""
-    found: dict[str, Any] = {kind.plural: [] for kind in state_kinds.TABLE.leaf_kinds}
+def leaves_json(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
+    """Returns leaves as JSON, one list for each kind; PROOF_PROPERTY for an unknown kind."""
+    by_kind: dict[str, Any] = {kind.plural: [] for kind in state_kinds.TABLE.leaf_kinds}
     for leaf in leaves:
-        found[state_kinds.twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY).plural].append(shown(leaf))
-    return found
+        by_kind[state_kinds.twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY).plural].append(
+            leaf_json(leaf)
+        )
+    return by_kind
 
 
 def _record(leaf: DisclosedLeaf) -> dict[str, Any]:
@@ -62,7 +64,7 @@ def _record(leaf: DisclosedLeaf) -> dict[str, Any]:
             }
             return {"origin": origin, **{str(name): item for name, item in rest.items()}}
         case _:
-            raise LedgerError(Code.PROOF_PROPERTY, "a leaf's record is none of the twin's")
+            raise LedgerError(Code.PROOF_PROPERTY, "a leaf's record is malformed")
 
 
 def _microseconds(time: CanonicalValue) -> int | None:

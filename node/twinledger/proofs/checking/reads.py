@@ -137,7 +137,7 @@ def _checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
         for each in disclosed.leaves:
             leaf = leaves.twin_leaf(each.leaf)
             verify_leaf(twin.property_root, leaf, StateProof.decode(each.proof))
-    return {**twin_facts(twin), **leaves.all_shown(tuple(each.leaf for each in disclosed.leaves))}
+    return {**twin_facts(twin), **leaves.leaves_json(tuple(each.leaf for each in disclosed.leaves))}
 
 
 def _checked_outcomes(header: BlockHeader, disclosed: BlockOutcomes) -> list[dict[str, Any]]:

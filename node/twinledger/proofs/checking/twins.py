@@ -88,7 +88,10 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
             raise LedgerError(Code.PROOF_PROPERTY, "the leaf is another key's")
         else:
             verify_leaf(twin.property_root, leaves.twin_leaf(claim.leaf), proof)
-    key, leaf = claim.key.decode("ascii"), None if claim.leaf is None else leaves.shown(claim.leaf)
+    key, leaf = (
+        claim.key.decode("ascii"),
+        None if claim.leaf is None else leaves.leaf_json(claim.leaf),
+    )
     had = "had nothing" if leaf is None else "had this"
     statements = (*introduction(header, twin), f"At exactly {names.quoted(key)} it {had}.")
     facts = {"twin": twin_facts(twin), "key": key}
@@ -159,7 +162,7 @@ def whole_twin(
         raise LedgerError(Code.PROOF_PROPERTY, "its leaves are not in the order of keys")
     with errors_as(Code.PROOF_PROPERTY):
         verify_leaves(twin.property_root, tree_leaves)
-    return header, twin, leaves.all_shown(disclosed)
+    return header, twin, leaves.leaves_json(disclosed)
 
 
 def introduction(header: BlockHeader, twin: Twin) -> tuple[str, ...]:
