@@ -20,9 +20,9 @@ def commands(
     if isinstance(command, click.Group):
         context = click.Context(command)
         for name in command.list_commands(context):
-            found = command.get_command(context, name)
-            assert found is not None
-            yield from commands(found, (*path, name))
+            subcommand = command.get_command(context, name)
+            assert subcommand is not None
+            yield from commands(subcommand, (*path, name))
 
 
 ALL = dict(commands(root))
@@ -37,10 +37,10 @@ def test_every_command_has_a_help_text_with_an_example(path: tuple[str, ...], ru
     command = ALL[path]
     assert isinstance(command, ExampledCommand | ExampledGroup)
     assert "twinledger" in command.example
-    shown = run(*path, "--help")
-    assert shown.exit_code == 0
-    assert "Example:" in shown.output
-    assert command.example.strip().splitlines()[0] in shown.output
+    result = run(*path, "--help")
+    assert result.exit_code == 0
+    assert "Example:" in result.output
+    assert command.example.strip().splitlines()[0] in result.output
 
 
 @pytest.mark.parametrize("path", sorted(LEAVES.keys() - WITHOUT_JSON), ids=" ".join)
@@ -56,17 +56,19 @@ def test_every_example_is_one_that_the_command_line_understands(
     assert isinstance(command, ExampledCommand | ExampledGroup)
     monkeypatch.setattr(click.File, "convert", lambda _type, value, *_: value)
     monkeypatch.setenv("TWINLEDGER_DEVNET", "D")
-    found = list(commands_of(command.example))
-    for words in found:
+    examples = list(commands_of(command.example))
+    for words in examples:
         understand(words)
-    assert any(tuple(words[: len(path)]) == path for words in found), "it does not use the command"
+    assert any(tuple(words[: len(path)]) == path for words in examples), (
+        "it does not use the command"
+    )
 
 
 def test_the_list_of_commands_says_what_each_is_for(run: Run) -> None:
-    shown = run("--help").output
+    output = run("--help").output
     for name, verb in COMMANDS.items():
-        assert name in shown
-        assert verb.help in shown
+        assert name in output
+        assert verb.help in output
 
 
 def test_listing_the_commands_imports_no_part_of_the_node_or_the_network() -> None:

@@ -1,4 +1,4 @@
-"""The verbs of operators: keys, genesis files, nodes, identities, blocks, the consortium, sim."""
+"""The operators' commands: keys, genesis files, nodes, identities, blocks, consortium, sim."""
 
 import json
 import re
@@ -23,8 +23,8 @@ def test_keygen_writes_a_key_and_shows_its_public_half(run: Run, tmp_path: Path)
     path = tmp_path / "gateway.key"
     done = run("keygen", "utility/gateway-1", "--out", path, "--json")
     assert done.exit_code == 0
-    told = json.loads(done.stdout)
-    assert told["public_key"] == Identity.load(path).public_key.hex()
+    printed = json.loads(done.stdout)
+    assert printed["public_key"] == Identity.load(path).public_key.hex()
     assert json.loads(path.read_text())["private_key"] not in done.output
     again = run("keygen", "utility/gateway-1", "--out", path, "--json")
     assert again.exit_code == 1
@@ -100,9 +100,9 @@ def test_a_node_is_not_made_for_a_genesis_file_that_lacks_a_signature(
 
 
 def test_a_node_that_runs_tells_its_state(talk: Run, node: FakeNode) -> None:
-    told = json.loads(talk("node", "status", "--node", node.address, "--json").stdout)
-    assert told["running"] is True
-    assert told["role"] == "leader"
+    printed = json.loads(talk("node", "status", "--node", node.address, "--json").stdout)
+    assert printed["running"] is True
+    assert printed["role"] == "leader"
     assert node.name in talk("node", "status", "--node", node.name).stdout
 
 
@@ -120,12 +120,12 @@ def test_a_node_that_is_down_tells_why_it_stopped(run: Run, genesis: Path, folde
     assert json.loads(never_ran.stdout) == {"running": False, "last_exit": None}
     last = LastExit("DISK_FULL", "The disk is full.", "Make room.", 75, time.time_ns() // 1000)
     write_last_exit(folder / "data" / "last_exit.json", last)
-    told = json.loads(run(*asked, "--json").stdout)
-    assert told["last_exit"]["code"] == "DISK_FULL"
-    shown = run(*asked)
-    assert shown.exit_code == 1
-    assert "The disk is full." in shown.stdout
-    assert "Make room." in shown.stdout
+    printed = json.loads(run(*asked, "--json").stdout)
+    assert printed["last_exit"]["code"] == "DISK_FULL"
+    displayed = run(*asked)
+    assert displayed.exit_code == 1
+    assert "The disk is full." in displayed.stdout
+    assert "Make room." in displayed.stdout
 
 
 def test_a_node_must_be_named_one_way(run: Run) -> None:
@@ -144,15 +144,15 @@ def _json(talk: Run, *arguments: object) -> Any:
 
 def test_identities_are_admitted_and_revoked(talk: Run, tmp_path: Path) -> None:
     key = tmp_path / "new.key"
-    told = _json(talk, "identity", "add", "utility/new", "--role", "device", "--out", key)
-    assert told["outcome"] == "COMMITTED"
+    printed = _json(talk, "identity", "add", "utility/new", "--role", "device", "--out", key)
+    assert printed["outcome"] == "COMMITTED"
     assert Identity.load(key).name == "utility/new"
     assert _json(talk, "identity", "revoke", "utility/new")["outcome"] == "COMMITTED"
     assert _json(talk, "identity", "list") == {"identities": []}
 
 
 @pytest.mark.parametrize(
-    ("fields", "shown"),
+    ("fields", "displayed"),
     [
         ({}, ["-", "-", "-"]),
         ({"revoked": True}, ["revoked", "-", "-"]),
@@ -161,16 +161,16 @@ def test_identities_are_admitted_and_revoked(talk: Run, tmp_path: Path) -> None:
     ],
 )
 def test_of_every_identity_it_is_listed_whether_it_may_sign_now_and_until_when(
-    fields: dict[str, Any], shown: list[str], talk: Run, node: FakeNode
+    fields: dict[str, Any], displayed: list[str], talk: Run, node: FakeNode
 ) -> None:
     key = bytes(32)
     record = IdentityRecord(identity="utility/a", public_key=key, role=ROLE_DEVICE, **fields)
     node.identities.append(record)
     done = talk("identity", "list")
     _, line = done.stdout.splitlines()
-    assert re.split(r"  +", line) == ["utility/a", "device", *shown, key.hex()]
-    (told,) = _json(talk, "identity", "list")["identities"]
-    assert fields.items() <= told.items()
+    assert re.split(r"  +", line) == ["utility/a", "device", *displayed, key.hex()]
+    (printed,) = _json(talk, "identity", "list")["identities"]
+    assert fields.items() <= printed.items()
 
 
 def test_an_identity_may_be_valid_for_a_time_that_is_named_as_people_name_it(
@@ -225,9 +225,9 @@ def test_an_identity_needs_a_key(talk: Run) -> None:
 
 def test_blocks_are_shown(talk: Run) -> None:
     talk("twin", "set", "pump-7", "flow=13.0")
-    told = _json(talk, "block", "get", "1")
-    assert told["transactions"][0]["outcome"] == "COMMITTED"
-    assert told["transactions"][0]["operations"][0]["twin"] == "pump-7"
+    printed = _json(talk, "block", "get", "1")
+    assert printed["transactions"][0]["outcome"] == "COMMITTED"
+    assert printed["transactions"][0]["operations"][0]["twin"] == "pump-7"
     assert "flow=13.0" in talk("block", "get", "1").stdout
     assert _json(talk, "block", "get", "0")["transactions"] == []
 
@@ -239,11 +239,11 @@ def test_a_block_that_is_none_is_refused(talk: Run) -> None:
 
 
 def test_the_consortium_is_shown(talk: Run, node: FakeNode) -> None:
-    told = _json(talk, "consortium", "show")
-    assert told["members"][0]["nodes"][0]["client_address"] == node.address
-    shown = talk("consortium", "show").stdout
-    assert node.address in shown
-    assert "member-without-node" in shown
+    printed = _json(talk, "consortium", "show")
+    assert printed["members"][0]["nodes"][0]["client_address"] == node.address
+    displayed = talk("consortium", "show").stdout
+    assert node.address in displayed
+    assert "member-without-node" in displayed
 
 
 def test_a_simulated_world_is_the_same_on_every_run(run: Run) -> None:

@@ -1,4 +1,4 @@
-"""Commands that write a proof: what is asked, and that only what holds is written."""
+"""Commands that write a proof ask the right question and write only a valid proof."""
 
 import errno
 import json
@@ -161,8 +161,8 @@ def test_a_receipt_of_another_transaction_is_not_written(node: FakeNode, talk: R
     assert "PROOF_INVALID" in done.stderr
     assert not (tmp_path / "a.proof").exists()
     (took_effect,) = node.ledger.receipts
-    said = f"transaction {took_effect.hex()} took effect in block 1 all the same"
-    assert said in done.stderr, "signed anew it would count twice"
+    message = f"transaction {took_effect.hex()} took effect in block 1 all the same"
+    assert message in done.stderr, "signed anew it would count twice"
     assert f"twinledger tx prove {took_effect.hex()}" in done.stderr
 
 

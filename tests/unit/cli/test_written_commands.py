@@ -1,4 +1,4 @@
-"""Whatever the documents and the help texts tell a reader to type, the command line understands."""
+"""The command line understands every command in the documents and the help texts."""
 
 from pathlib import Path
 

@@ -1,7 +1,7 @@
-"""Finds the commands that a text names and holds them against the command line; it runs none.
+"""Finds the commands in a text and checks them against the command line, without running them.
 
-A command of a block is written as it is typed: all of it must be understood. One within a sentence
-may leave out the program's name and what is not talked about: what it names must exist.
+A command in a code block must be complete and valid. One within a sentence may omit the program's
+name and irrelevant arguments, but everything that it names must exist.
 """
 
 import re
@@ -100,8 +100,8 @@ def unknown_in(words: Sequence[str]) -> set[str]:
 def _descend(words: Sequence[str]) -> tuple[click.Context, list[str]]:
     context, left = click.Context(root, info_name=PROGRAM), list(words)
     while isinstance(context.command, click.Group) and left and left[0][0].islower():
-        found = context.command.get_command(context, name := left.pop(0))
-        if found is None:
+        subcommand = context.command.get_command(context, name := left.pop(0))
+        if subcommand is None:
             raise click.UsageError(f"{context.command_path} has no command {name}")
-        context = click.Context(found, parent=context, info_name=name)
+        context = click.Context(subcommand, parent=context, info_name=name)
     return context, left

@@ -1,4 +1,4 @@
-"""The certificates that nodes make and take."""
+"""The certificates that nodes make and accept."""
 
 import dataclasses
 from collections.abc import Callable

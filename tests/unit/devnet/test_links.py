@@ -1,4 +1,4 @@
-"""Links between nodes are as long as they are made, and not narrow."""
+"""Simulated links between nodes have the configured latency and do not limit bandwidth."""
 
 import asyncio
 from selectors import DefaultSelector, SelectorKey

@@ -1,4 +1,4 @@
-"""Where a devnet's ports come from: what was named, and never what another one here was given."""
+"""A devnet's ports come from the configured range, and none is assigned twice."""
 
 import pytest
 

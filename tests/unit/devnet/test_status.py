@@ -1,4 +1,4 @@
-"""What views of a devnet's nodes tell together; they are never of one moment."""
+"""Conclusions from the views of a devnet's nodes, which are never taken at the same instant."""
 
 from pathlib import Path
 
@@ -51,8 +51,8 @@ def test_of_two_that_say_that_they_lead_the_one_of_the_newer_term_does() -> None
 def test_a_node_is_asked_where_it_was_made_to_listen_and_where_the_ledger_has_it() -> None:
     moved = TrustedNode(A, "127.0.0.1:9", "127.0.0.1:2", (b"old", b"new"))
     other = TrustedNode(B, "127.0.0.1:1", "127.0.0.1:3", (b"other",))
-    ways = _endpoints(Profile(bytes(32), (moved, other)), silent(A).entry)
-    assert [(way.address, way.certificate) for way in ways] == [
+    endpoints = _endpoints(Profile(bytes(32), (moved, other)), silent(A).entry)
+    assert [(endpoint.address, endpoint.certificate) for endpoint in endpoints] == [
         ("127.0.0.1:1", b"new"),
         ("127.0.0.1:1", b"old"),
         ("127.0.0.1:9", b"new"),

@@ -46,9 +46,9 @@ async def test_nodes_that_joined_and_certificates_that_changed_come_into_the_pro
     join(node.world, "surveyor", 8000)
     rotate(node.world, node.address, OWN.certificate, NEW)
     assert await refresh_profile(layout)
-    found = {each.node_id: each.certificates for each in layout.profile.nodes}
-    assert found["surveyor-1"] == (b"certificate of surveyor-1",)
-    assert found["maker-1"] == (OWN.certificate, NEW)
+    recorded = {each.node_id: each.certificates for each in layout.profile.nodes}
+    assert recorded["surveyor-1"] == (b"certificate of surveyor-1",)
+    assert recorded["maker-1"] == (OWN.certificate, NEW)
     assert layout.profile.height == node.world.size - 1
 
 

@@ -1,4 +1,4 @@
-"""A backup holds the chain and no right to anything; what is made of it is a new node's folder."""
+"""A backup holds the chain but no right to vote or sign, and restores as a new node's folder."""
 
 import json
 import shutil
@@ -111,8 +111,8 @@ def test_every_changed_byte_of_the_blocks_is_found(data: Path, tmp_path: Path) -
     write_backup(data, tmp_path / "backup")
     (path,) = (tmp_path / "backup" / "blocks").iterdir()
     content = path.read_bytes()
-    for place in (0, 3, 7, 8, *range(20, len(content), len(content) // 12)):
-        path.write_bytes(content[:place] + bytes([content[place] ^ 1]) + content[place + 1 :])
+    for offset in (0, 3, 7, 8, *range(20, len(content), len(content) // 12)):
+        path.write_bytes(content[:offset] + bytes([content[offset] ^ 1]) + content[offset + 1 :])
         with pytest.raises(LedgerError) as raised:
             restored(tmp_path / "backup", tmp_path / "new")
         assert raised.value.code in (Code.BACKUP_INVALID, Code.SNAPSHOT_INVALID, Code.DATA_DAMAGED)
@@ -173,13 +173,13 @@ def test_a_node_that_is_behind_takes_nothing_out_of_a_backup(tmp_path: Path) -> 
     assert [size_of(each) for each in read_certificates(tmp_path / "backup")] == [12]
 
 
-@pytest.mark.parametrize("place", ["data", "data/backup", "data/a/backup"])
+@pytest.mark.parametrize("location", ["data", "data/backup", "data/a/backup"])
 def test_a_backup_is_not_put_into_the_folder_that_it_is_of(
-    place: str, data: Path, tmp_path: Path
+    location: str, data: Path, tmp_path: Path
 ) -> None:
     before = {each.relative_to(data) for each in data.rglob("*")}
     with pytest.raises(LedgerError) as raised:
-        write_backup(data, tmp_path / place)
+        write_backup(data, tmp_path / location)
     assert raised.value.code in (Code.CONFIG_INVALID, Code.BACKUP_INVALID)
     assert {each.relative_to(data) for each in data.rglob("*")} == before
 
@@ -187,9 +187,9 @@ def test_a_backup_is_not_put_into_the_folder_that_it_is_of(
 def test_a_folder_that_holds_something_else_is_no_backup(data: Path, tmp_path: Path) -> None:
     (tmp_path / "mine").mkdir()
     (tmp_path / "mine" / "letter").write_text("to my aunt")
-    for place in ("mine", "data"):
+    for location in ("mine", "data"):
         with pytest.raises(LedgerError) as raised:
-            restore_backup(tmp_path / place, tmp_path / "new", NEW)
+            restore_backup(tmp_path / location, tmp_path / "new", NEW)
         assert raised.value.code is Code.BACKUP_INVALID
     with pytest.raises(LedgerError, match="something else") as raised:
         write_backup(data, tmp_path / "mine")
@@ -235,13 +235,13 @@ def test_a_running_node_is_not_backed_up(data: Path, tmp_path: Path) -> None:
 
 def test_the_commands(run: Run, data: Path, tmp_path: Path) -> None:  # noqa: F811
     backup, new = tmp_path / "backup", tmp_path / "new"
-    told = run("node", "backup", data, backup, "--json")
-    assert json.loads(told.stdout)["height"] == 60
-    told = run("node", "restore", backup, "--id", "utility-2", "--dir", new)
-    assert told.exit_code == 0
-    assert "up to height 60" in told.stdout
+    result = run("node", "backup", data, backup, "--json")
+    assert json.loads(result.stdout)["height"] == 60
+    result = run("node", "restore", backup, "--id", "utility-2", "--dir", new)
+    assert result.exit_code == 0
+    assert "up to height 60" in result.stdout
     shutil.rmtree(backup / "blocks")
-    told = run(
+    result = run(
         "node", "restore", tmp_path / "nothing", "--id", "x", "--dir", tmp_path / "x", "--json"
     )
-    assert json.loads(told.stderr)["code"] == "BACKUP_INVALID"
+    assert json.loads(result.stderr)["code"] == "BACKUP_INVALID"

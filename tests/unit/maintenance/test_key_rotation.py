@@ -1,4 +1,4 @@
-"""What `node rotate-key` asks the ledger to change."""
+"""The changes that `node rotate-key` submits to the ledger."""
 
 from hashlib import sha256
 

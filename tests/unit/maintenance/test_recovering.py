@@ -1,4 +1,4 @@
-"""A survivor's folder, the fresh folders that are made of it, and what a snapshot of them needs."""
+"""A survivor's folder, the fresh folders made from it, and their snapshots."""
 
 import shutil
 from collections.abc import Iterator
@@ -73,11 +73,11 @@ def join_file() -> JoinFile:
     return JoinFile.parse(build_join(replace(old, nodes=(fresh,)), signers))
 
 
-def recovery_of(found: Survivor, *, signed: bool = True) -> RecoveryFile:
+def recovery_of(source: Survivor, *, signed: bool = True) -> RecoveryFile:
     """A recovery that rests on this survivor alone."""
     log_key = SigningKey.load(witness_key("utility").seed[::-1])
-    said = SignedStatement.parse(build_statement(found.statement(), {"log_key": log_key}))
-    file = draft(found.folder.chain_id, 1, found.fork(), [said], [join_file()])
+    stated = SignedStatement.parse(build_statement(source.statement(), {"log_key": log_key}))
+    file = draft(source.folder.chain_id, 1, source.fork(), [stated], [join_file()])
     return file.with_signature(admin_of("utility")) if signed else file
 
 
@@ -94,8 +94,8 @@ def lost(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def old(lost: Path, tmp_path: Path) -> Iterator[Survivor]:
-    with survivor(lost, tmp_path) as found:
-        yield found
+    with survivor(lost, tmp_path) as source:
+        yield source
 
 
 def opened(path: Path) -> Chain:
@@ -111,12 +111,12 @@ def opened(path: Path) -> Chain:
 def test_a_survivor_says_how_far_it_reaches_and_its_folder_stays_as_it_was(
     lost: Path, old: Survivor
 ) -> None:
-    said = old.statement()
-    assert (said.member, said.node_id, said.epoch) == ("utility", NODE, 0)
-    assert (said.log_height, said.committed_height) == (END, END)
-    assert said.signed is None
+    stated = old.statement()
+    assert (stated.member, stated.node_id, stated.epoch) == ("utility", NODE, 0)
+    assert (stated.log_height, stated.committed_height) == (END, END)
+    assert stated.signed is None
     root = ChainProofs(old.stores.chain).history_root(FORK + 1)
-    assert said.certified == StatedHead(FORK + 1, root)
+    assert stated.certified == StatedHead(FORK + 1, root)
     assert decode_boot((lost / "boot").read_bytes()) == 1
     assert decode_boot((old.folder.path / "boot").read_bytes()) == 2
 
@@ -134,10 +134,10 @@ def test_a_fresh_node_with_a_key_that_was_replaced_long_ago_is_refused_before_an
     with refused(Code.KEY_USED):
         make_draft(config, [], [join_file()])
     # Somebody may have added it to the draft of another.
-    with survivor(tmp_path / "data") as found:
-        recovery = recovery_of(found)
+    with survivor(tmp_path / "data") as source:
+        recovery = recovery_of(source)
         with refused(Code.KEY_USED):
-            begin_folder(tmp_path / "fresh", found.folder.genesis, FRESH, recovery, found)
+            begin_folder(tmp_path / "fresh", source.folder.genesis, FRESH, recovery, source)
     with refused(Code.KEY_USED):
         check_unused(recovery, tmp_path / "data")
 
@@ -156,8 +156,8 @@ def test_without_a_certificate_there_is_nothing_to_go_on_from(tmp_path: Path) ->
     chain = Chain.create(tmp_path / "data")
     chain.grow(3)
     chain.close()
-    with survivor(tmp_path / "data") as found, refused(Code.NOT_CERTIFIED):
-        found.fork()
+    with survivor(tmp_path / "data") as source, refused(Code.NOT_CERTIFIED):
+        source.fork()
 
 
 def test_a_fresh_folder_has_the_log_up_to_the_fork_and_the_block_that_opens_the_epoch(
@@ -185,9 +185,9 @@ def test_a_damaged_block_of_a_survivor_goes_into_no_fresh_folder(
 ) -> None:
     shutil.copytree(lost, tmp_path / "damaged")
     change_entry(tmp_path / "damaged", 10)
-    with survivor(tmp_path / "damaged") as found, refused(Code.DATA_DAMAGED, "index 10"):
+    with survivor(tmp_path / "damaged") as source, refused(Code.DATA_DAMAGED, "index 10"):
         path = tmp_path / "fresh"
-        begin_folder(path, found.folder.genesis, FRESH, recovery_of(found), found)
+        begin_folder(path, source.folder.genesis, FRESH, recovery_of(source), source)
 
 
 def test_whoever_applies_the_same_file_writes_the_same_entry(old: Survivor, tmp_path: Path) -> None:
@@ -281,8 +281,8 @@ def test_a_snapshot_of_the_new_epoch_counts_under_its_own_certificates(
 ) -> None:
     heads = heads_of(recovered, tmp_path / "installed")
     size = recovered.height + 1
-    found = heads.certificate([], certificate(recovered, size, epoch=1))
-    assert found.checkpoint.size == size
+    verified = heads.certificate([], certificate(recovered, size, epoch=1))
+    assert verified.checkpoint.size == size
     with refused(Code.CERTIFICATE_INVALID):
         heads.certificate([], certificate(recovered, FORK + 1))
     heads.close()
@@ -299,8 +299,8 @@ def test_a_snapshot_from_before_the_fork_counts_by_the_recovery(
     recovery = load_recovery(recovered.stores.chain, 1)
     assert recovery is not None
     newest = certificate(recovered, recovered.height + 1, epoch=1)
-    found = heads.certificate([], newest, recovery.raw)
-    assert found.checkpoint.size == FORK + 1
+    verified = heads.certificate([], newest, recovery.raw)
+    assert verified.checkpoint.size == FORK + 1
     with refused(Code.CERTIFICATE_INVALID):
         heads.certificate([], newest)
     heads.close()

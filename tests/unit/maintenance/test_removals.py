@@ -1,4 +1,4 @@
-"""The command line helps to remove nobody whose removal could not be certified."""
+"""A removal that could not be certified is refused before the vote."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -64,10 +64,10 @@ async def test_the_own_members_node_is_asked_before_another_that_could_lie() -> 
     def node(name: str) -> SimpleNamespace:
         seen = "abc" if name == "b-1" else name[0]
         peers = [SimpleNamespace(node_id=f"{each}-1", connected=True) for each in seen]
-        told = {"peers": peers, "applied_height": 5, "certified_height": 5}
+        fields = {"peers": peers, "applied_height": 5, "certified_height": 5}
 
         async def answer(timeout_seconds: float = 0) -> SimpleNamespace:
-            return SimpleNamespace(node_id=name, **told)
+            return SimpleNamespace(node_id=name, **fields)
 
         return SimpleNamespace(status=answer)
 

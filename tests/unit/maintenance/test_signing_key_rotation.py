@@ -1,4 +1,4 @@
-"""That a node took its new witness key is seen in its folder, not guessed from its silence."""
+"""A node's switch to its new witness key is read from its folder, not guessed from silence."""
 
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""`consortium evidence`: what is shown was checked here, and just that is submitted."""
+"""`consortium evidence` checks evidence before it displays it, and submits exactly that."""
 
 import json
 from pathlib import Path
@@ -39,14 +39,14 @@ def submitted(node: FakeNode) -> bytes:
 
 def test_evidence_is_listed_with_what_became_of_it(talk: Run, node: FakeNode) -> None:
     node.ledger.evidence = [listed(MAKER), listed(evidence_against("plant", CHAIN_ID), 12)]
-    told = json.loads(talk("consortium", "evidence", "list", "--json").stdout)["evidence"]
-    assert [(e["witness"], e["disqualified_height"]) for e in told] == [
+    printed = json.loads(talk("consortium", "evidence", "list", "--json").stdout)["evidence"]
+    assert [(e["witness"], e["disqualified_height"]) for e in printed] == [
         ("maker/maker-1", None),
         ("plant/plant-1", 12),
     ]
-    shown = talk("consortium", "evidence", "list").stdout
-    assert "maker/maker-1" in shown
-    assert "not submitted" in shown
+    text = talk("consortium", "evidence", "list").stdout
+    assert "maker/maker-1" in text
+    assert "not submitted" in text
 
 
 def test_what_convicts_a_witness_is_shown_and_can_be_handed_on(
@@ -54,10 +54,10 @@ def test_what_convicts_a_witness_is_shown_and_can_be_handed_on(
 ) -> None:
     node.ledger.evidence = [listed(MAKER)]
     file = tmp_path / "maker.evidence"
-    shown = talk("consortium", "evidence", "show", "maker/maker-1", "--out", file).stdout
-    assert MAKER.smaller.signed.checkpoint.root.hex() in shown
-    assert MAKER.larger.signed.checkpoint.root.hex() in shown
-    assert "key before" not in shown
+    text = talk("consortium", "evidence", "show", "maker/maker-1", "--out", file).stdout
+    assert MAKER.smaller.signed.checkpoint.root.hex() in text
+    assert MAKER.larger.signed.checkpoint.root.hex() in text
+    assert "key before" not in text
     assert file.read_bytes() == MAKER.encode()
     done = talk("consortium", "evidence", "submit", "--file", file)
     assert done.exit_code == 0, done.stderr
@@ -67,10 +67,10 @@ def test_what_convicts_a_witness_is_shown_and_can_be_handed_on(
 def test_where_one_head_is_by_the_key_before_it_is_shown_which(talk: Run, node: FakeNode) -> None:
     keys = signer("the key before").key, signer("maker-1 witness").key
     node.ledger.evidence = [listed(evidence_against("maker", CHAIN_ID, keys=keys))]
-    shown = talk("consortium", "evidence", "show", "maker/maker-1").stdout
-    assert f"with its key before, {keys[0].public_key.hex()}" in shown
-    told = json.loads(talk("consortium", "evidence", "show", "maker/maker-1", "--json").stdout)
-    assert [head["public_key"] for head in told["heads"]] == [k.public_key.hex() for k in keys]
+    text = talk("consortium", "evidence", "show", "maker/maker-1").stdout
+    assert f"with its key before, {keys[0].public_key.hex()}" in text
+    printed = json.loads(talk("consortium", "evidence", "show", "maker/maker-1", "--json").stdout)
+    assert [head["public_key"] for head in printed["heads"]] == [k.public_key.hex() for k in keys]
 
 
 @pytest.mark.parametrize("named", ["maker/maker-1", MAKER.public_key.hex()[:16]])

@@ -18,7 +18,7 @@ from twinledger.credentials.node_keys import NodeKeys
 from twinledger.ledger.key_file import Purpose
 
 
-def said(run: Run, *arguments: object) -> Any:
+def json_output(run: Run, *arguments: object) -> Any:
     done = run(*arguments, "--json")
     assert done.exit_code == 0, done.output
     return json.loads(done.stdout)
@@ -35,17 +35,19 @@ def test_two_founders_make_a_genesis_file(run: Run, tmp_path: Path) -> None:
     for port, member in ((1, "utility"), (11, "maker")):
         join(run, tmp_path / member, member, port)
     rule = ("--rule", "proposal_lifetime_us=90000000000")
-    said(run, "genesis", "create", file, "--name", "two", *rule, "--limit", "max_operations=10")
-    said(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
-    added = said(run, "genesis", "add", file, tmp_path / "maker" / "join.json")
+    json_output(
+        run, "genesis", "create", file, "--name", "two", *rule, "--limit", "max_operations=10"
+    )
+    json_output(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
+    added = json_output(run, "genesis", "add", file, tmp_path / "maker" / "join.json")
     assert added["not_signed"] == ["maker", "utility"]
     assert refused(run, "genesis", "check", file) == "GENESIS_NOT_SIGNED"
     for member in ("utility", "maker"):
         key = tmp_path / member / f"{member}.admin.key"
-        signed = said(run, "genesis", "sign", file, "--identity", key)
+        signed = json_output(run, "genesis", "sign", file, "--identity", key)
         assert signed["chain_id"] == added["chain_id"]
         assert refused(run, "genesis", "sign", file, "--identity", key) == "GENESIS_SIGNED_TWICE"
-    checked = said(run, "genesis", "check", file)
+    checked = json_output(run, "genesis", "check", file)
     assert checked["signed_by"] == ["maker/admin", "utility/admin"]
     assert checked["limits"]["max_operations"] == 10
     assert checked["rules"]["proposal_lifetime_us"] == 90000000000
@@ -53,20 +55,20 @@ def test_two_founders_make_a_genesis_file(run: Run, tmp_path: Path) -> None:
     assert (
         refused(run, "genesis", "add", file, tmp_path / "maker" / "join.json") == "GENESIS_SEALED"
     )
-    shown = run("genesis", "show", file).stdout
-    assert added["chain_id"] in shown
-    assert "maker/admin" in shown
+    text = run("genesis", "show", file).stdout
+    assert added["chain_id"] in text
+    assert "maker/admin" in text
 
 
 def test_a_profile_of_the_founders_names_the_key_to_sign_with(run: Run, tmp_path: Path) -> None:
     file, key = tmp_path / "genesis.json", tmp_path / "utility" / "utility.admin.key"
     join(run, tmp_path / "utility", "utility", 1)
-    said(run, "genesis", "create", file, "--name", "n")
-    said(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
+    json_output(run, "genesis", "create", file, "--name", "n")
+    json_output(run, "genesis", "add", file, tmp_path / "utility" / "join.json")
     made = ("genesis", "profile", file, "--out", tmp_path / "profile.toml", "--key", key)
     assert refused(run, *made) == "GENESIS_NOT_SIGNED"
-    said(run, "genesis", "sign", file, "--identity", key)
-    chain_id = said(run, *made)["chain_id"]
+    json_output(run, "genesis", "sign", file, "--identity", key)
+    chain_id = json_output(run, *made)["chain_id"]
     profile = Profile.load(tmp_path / "profile.toml")
     assert (profile.chain_id.hex(), profile.key) == (chain_id, key)
     assert [node.node_id for node in profile.nodes] == ["utility-1"]
@@ -74,7 +76,7 @@ def test_a_profile_of_the_founders_names_the_key_to_sign_with(run: Run, tmp_path
 
 def test_a_genesis_file_is_never_overwritten(run: Run, tmp_path: Path) -> None:
     file = tmp_path / "genesis.json"
-    said(run, "genesis", "create", file, "--name", "n")
+    json_output(run, "genesis", "create", file, "--name", "n")
     before = file.read_bytes()
     assert refused(run, "genesis", "create", file, "--name", "m") == "CONFIG_INVALID"
     assert file.read_bytes() == before
@@ -100,7 +102,7 @@ def test_a_draft_that_could_not_be_signed_is_not_begun(
 def test_a_join_file_that_was_altered_is_not_added(run: Run, tmp_path: Path) -> None:
     join(run, tmp_path / "utility", "utility", 1)
     file, altered = tmp_path / "genesis.json", tmp_path / "utility" / "join.json"
-    said(run, "genesis", "create", file, "--name", "n")
+    json_output(run, "genesis", "create", file, "--name", "n")
     altered.write_text(altered.read_text().replace("127.0.0.1:2", "127.0.0.1:3"))
     assert refused(run, "genesis", "add", file, altered) == "JOIN_INVALID"
 
@@ -159,7 +161,7 @@ def test_keys_are_sealed_on_demand_and_the_passphrase_never_comes_as_an_argument
     arguments = ("keygen", "utility/gateway", "--out", path, "--sealed")
     assert refused(run, *arguments) == "KEY_LOCKED"
     monkeypatch.setenv("TWINLEDGER_PASSPHRASE", "open sesame")
-    said(run, *arguments)
+    json_output(run, *arguments)
     assert read_public(path, Purpose.IDENTITY).seal is not None
 
 
@@ -170,7 +172,7 @@ def test_a_join_file_of_a_second_node_names_the_admin_that_there_is(
     key = tmp_path / "first" / "utility.admin.key"
     addresses = ("--peer-address", "h:1", "--client-address", "h:2", "--identity", key)
     second = ("consortium", "join", "init", tmp_path / "second", "--node", "utility-2", *addresses)
-    said(run, *second, "--member", "utility")
+    json_output(run, *second, "--member", "utility")
     made = JoinFile.parse((tmp_path / "second" / "join.json").read_bytes()).member
     before = JoinFile.parse((tmp_path / "first" / "join.json").read_bytes()).member
     assert made.admins == before.admins
@@ -191,5 +193,5 @@ def test_a_join_file_with_a_certificate_that_nobody_can_connect_to_is_refused(
     signers = {admin.name: admin.key, LOG_LINE: keys.log, WITNESS_LINE: keys.witness}
     altered = replace(member, nodes=(replace(node, certificates=(strange,)),))
     (tmp_path / "strange.json").write_bytes(build_join(altered, signers))
-    said(run, "genesis", "create", file, "--name", "one")
+    json_output(run, "genesis", "create", file, "--name", "one")
     assert refused(run, "genesis", "add", file, tmp_path / "strange.json") == "BAD_CERTIFICATE"

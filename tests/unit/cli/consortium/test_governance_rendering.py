@@ -1,4 +1,4 @@
-"""What people read of plans and proposals: what a change may stop, and which votes still count."""
+"""Plans and proposals as text: the risks of a change, and which votes can still count."""
 
 import pytest
 
@@ -33,7 +33,7 @@ def proposal(change: Change, ground: bytes = GROUND, status: Status = Status.OPE
 
 
 @pytest.mark.parametrize(
-    ("made", "time_us", "said"),
+    ("made", "time_us", "expected"),
     [
         (proposal(RemoveMember(MemberName("x"))), 1_000, "open"),
         (proposal(RemoveMember(MemberName("x"))), 1_001, "expired"),
@@ -42,10 +42,10 @@ def proposal(change: Change, ground: bytes = GROUND, status: Status = Status.OPE
     ],
 )
 def test_an_open_proposal_on_which_no_vote_counts_any_more_is_told_as_such(
-    made: Proposal, time_us: int, said: str, capsys: pytest.CaptureFixture[str]
+    made: Proposal, time_us: int, expected: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     print_proposals([made], GROUND, time_us)
-    assert capsys.readouterr().out.splitlines()[1].startswith(f"7       {said}  ")
+    assert capsys.readouterr().out.splitlines()[1].startswith(f"7       {expected}  ")
 
 
 def test_changed_rules_are_told_as_they_are_typed(capsys: pytest.CaptureFixture[str]) -> None:

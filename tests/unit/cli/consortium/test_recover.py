@@ -1,4 +1,4 @@
-"""The verbs of a recovery that need no node's folder."""
+"""The recovery commands that need no node's folder."""
 
 import json
 from pathlib import Path
@@ -24,8 +24,8 @@ def files(tmp_path: Path) -> Path:
     for name, file in made.items():
         (tmp_path / f"{name}.json").write_bytes(file.raw)
     for name in ("regulator", "utility"):
-        found = signer(f"{name}/admin")
-        Identity(found.identity, found.key).save(tmp_path / f"{name}.key")
+        admin = signer(f"{name}/admin")
+        Identity(admin.identity, admin.key).save(tmp_path / f"{name}.key")
     return tmp_path
 
 
@@ -35,11 +35,11 @@ def error_of(result: Any) -> str:
 
 
 def test_show_tells_where_it_goes_on_and_who_must_still_sign(files: Path, run: Run) -> None:
-    shown = json.loads(run("consortium", "recover", "show", files / "two.json", "--json").stdout)
-    assert shown["fork"]["height"] == 6
-    assert shown["may_be_lost"] == {"first": 7, "last": 8}
-    assert shown["signatures_missing"] == 1
-    assert shown["nodes"][0]["node_id"] == "maker-e1"
+    printed = json.loads(run("consortium", "recover", "show", files / "two.json", "--json").stdout)
+    assert printed["fork"]["height"] == 6
+    assert printed["may_be_lost"] == {"first": 7, "last": 8}
+    assert printed["signatures_missing"] == 1
+    assert printed["nodes"][0]["node_id"] == "maker-e1"
     text = run("consortium", "recover", "show", files / "two.json").output
     assert "heights 7 to 8" in text
     assert "1 members" in text

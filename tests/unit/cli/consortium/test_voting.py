@@ -1,4 +1,4 @@
-"""What is shown before a vote is what the vote signs, also when one node is taken at its word."""
+"""A vote signs the change that was displayed, even when a single node is trusted."""
 
 import pytest
 

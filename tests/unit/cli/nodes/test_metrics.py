@@ -33,17 +33,17 @@ def status() -> NodeStatus:
 
 
 def test_the_days_left_of_every_certificate_are_a_gauge():
-    told = metrics_text(status()).splitlines()
-    assert 'twinledger_certificate_days_left{node="utility-1"} -3' in told
-    assert 'twinledger_certificate_days_left{node="maker-1"} 30' in told
-    assert 'twinledger_height{node="utility-1"} 9' in told
-    assert 'twinledger_leads{node="utility-1"} 1' in told
-    assert 'twinledger_warnings{node="utility-1"} 1' in told
+    lines = metrics_text(status()).splitlines()
+    assert 'twinledger_certificate_days_left{node="utility-1"} -3' in lines
+    assert 'twinledger_certificate_days_left{node="maker-1"} 30' in lines
+    assert 'twinledger_height{node="utility-1"} 9' in lines
+    assert 'twinledger_leads{node="utility-1"} 1' in lines
+    assert 'twinledger_warnings{node="utility-1"} 1' in lines
 
 
 def test_clocks_and_round_trips_of_connected_nodes_are_gauges():
-    told = [line for line in metrics_text(status()).splitlines() if "_us{" in line]
-    assert told == [
+    lines = [line for line in metrics_text(status()).splitlines() if "_us{" in line]
+    assert lines == [
         'twinledger_clock_ahead_us{node="utility-1"} -61000000',
         'twinledger_clock_ahead_us{node="maker-1"} 5',
         'twinledger_round_trip_us{node="maker-1"} 150000',
@@ -51,13 +51,13 @@ def test_clocks_and_round_trips_of_connected_nodes_are_gauges():
 
 
 def test_every_line_is_a_value_with_its_help_and_type_before_it():
-    said = set[str]()
+    described = set[str]()
     for line in metrics_text(status()).splitlines():
         if line.startswith("# "):
-            said.add(line.split()[2])
+            described.add(line.split()[2])
         else:
             assert LINE.fullmatch(line), line
-            assert line.partition("{")[0] in said
+            assert line.partition("{")[0] in described
 
 
 def test_what_is_not_known_has_no_value():

@@ -1,4 +1,4 @@
-"""What an operator has one node do: the command reaches the node that is named, or none."""
+"""An operator's request reaches the node that is named, or none."""
 
 import json
 from pathlib import Path
@@ -36,9 +36,9 @@ def test_a_drain_that_takes_too_long_says_what_it_waits_for(talk: Run, node: Fak
     node.waits_for.extend([["It still leads."]] * 100)
     done = talk("node", "drain", "--node", node.name, "--timeout", "0.3", "--json")
     assert done.exit_code == 1
-    told = json.loads(done.stderr)
-    assert told["code"] == "NOT_DRAINED"
-    assert "It still leads" in told["message"]
+    error = json.loads(done.stderr)
+    assert error["code"] == "NOT_DRAINED"
+    assert "It still leads" in error["message"]
     assert node.draining is True
 
 

@@ -1,4 +1,4 @@
-"""What a transparency-log client is told of the log it follows."""
+"""`node tiles-token` gives a transparency-log client the details of the log."""
 
 import json
 from collections.abc import Iterator
@@ -33,6 +33,6 @@ def test_the_log_is_named_as_the_heads_of_its_epoch_name_it(
     words = ("node", "tiles-token", node.name, "--profile", path, "--json", "--unverified")
     done = run(*words)
     assert done.exit_code == 0, done.output
-    told = json.loads(done.stdout)
-    assert told["origin"] == f"twinledger/{chain_id.hex()}{epoch}"
-    assert told["vkey"].startswith(f"{told['origin']}+")
+    printed = json.loads(done.stdout)
+    assert printed["origin"] == f"twinledger/{chain_id.hex()}{epoch}"
+    assert printed["vkey"].startswith(f"{printed['origin']}+")

@@ -1,4 +1,4 @@
-"""Which node a command talks to, and what it says when too few agree."""
+"""The node that a command connects to, and its message when too few nodes agree."""
 
 import sys
 from collections.abc import AsyncIterator, Iterator

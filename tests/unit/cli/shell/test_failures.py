@@ -69,8 +69,8 @@ def test_a_timeout_that_is_no_number_is_wrong_usage(run: Run) -> None:
 def test_without_any_connection_the_error_says_the_three_ways(run: Run) -> None:
     done = run("twin", "get", "pump-7")
     assert done.exit_code == 1
-    for way in ("--devnet", "--profile", "TWINLEDGER_DEVNET", "TWINLEDGER_PROFILE"):
-        assert way in done.stderr
+    for option in ("--devnet", "--profile", "TWINLEDGER_DEVNET", "TWINLEDGER_PROFILE"):
+        assert option in done.stderr
 
 
 def test_the_environment_names_a_profile(
@@ -89,7 +89,7 @@ def test_an_option_goes_before_the_environment(
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "expected"),
     [
         ("", "chain_id"),
         ("colour = 1", "colour"),
@@ -97,14 +97,14 @@ def test_an_option_goes_before_the_environment(
     ],
 )
 def test_a_profile_that_is_wrong_is_named(
-    run: Run, tmp_path: Path, content: str, said: str
+    run: Run, tmp_path: Path, content: str, expected: str
 ) -> None:
     path = tmp_path / "profile.toml"
     path.write_text(content)
     done = run("twin", "get", "pump-7", "--profile", path)
     assert done.exit_code == 1
     assert "CONFIG_INVALID" in done.stderr
-    assert said in done.stderr
+    assert expected in done.stderr
 
 
 def test_a_folder_that_is_no_devnet_is_named(run: Run, tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""A node's blocks are taken only when they are one chain that holds what its headers say."""
+"""A node's blocks are accepted only if they form one chain and match their headers."""
 
 from dataclasses import replace
 

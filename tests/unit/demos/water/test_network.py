@@ -26,8 +26,8 @@ def net3() -> tuple[Network, Day]:
 
 def column(net3: tuple[Network, Day], twin_id: str) -> list[float]:
     network, day = net3
-    place = [element.twin_id for element in network.elements].index(twin_id)
-    return [step[place] for step in day.readings]
+    column = [element.twin_id for element in network.elements].index(twin_id)
+    return [step[column] for step in day.readings]
 
 
 def test_net3_has_216_elements(net3: tuple[Network, Day]) -> None:

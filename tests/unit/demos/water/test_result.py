@@ -1,4 +1,4 @@
-"""What a run says of itself, to a person and to a program."""
+"""A run's result, as text and as JSON."""
 
 import json
 from collections import Counter
@@ -39,7 +39,7 @@ def result_of(count: Tally) -> Result:
 CLEAN = result_of(tally(IDS, {node: counted() for node in NODES}))
 
 
-def shown(result: Result) -> str:
+def rendered(result: Result) -> str:
     console = Console(file=StringIO(), width=120)
     show(result, console)
     assert isinstance(console.file, StringIO)
@@ -69,7 +69,7 @@ def test_every_claim_that_fails_is_named(spoilt: NodeChain, sentence: str) -> No
 
 
 def test_the_table_tells_every_claim() -> None:
-    text = shown(CLEAN)
+    text = rendered(CLEAN)
     for words in (
         "utility-1",
         "regulator-1",
@@ -85,18 +85,18 @@ def test_the_table_tells_every_claim() -> None:
 
 def test_a_node_that_differs_is_marked() -> None:
     chains = {"utility-1": counted(), "regulator-1": counted(head=b"x" * 32)}
-    assert "differs" in shown(result_of(tally(IDS, chains)))
+    assert "differs" in rendered(result_of(tally(IDS, chains)))
 
 
 def test_the_history_shows_its_first_and_its_last_entry() -> None:
-    text = shown(CLEAN)
+    text = rendered(CLEAN)
     assert " 2  " in text
     assert " 98  " in text
-    assert "utility/gateway-07" in shown(replace(CLEAN, history=CLEAN.history[:1]))
+    assert "utility/gateway-07" in rendered(replace(CLEAN, history=CLEAN.history[:1]))
 
 
 def test_the_object_for_programs_is_json() -> None:
-    told = json.loads(json.dumps(CLEAN.to_json()))
-    assert told["transactions_lost"] == 0
-    assert [node["name"] for node in told["nodes"]] == list(NODES)
-    assert len(told["history"]["levels"]) == 97
+    parsed = json.loads(json.dumps(CLEAN.to_json()))
+    assert parsed["transactions_lost"] == 0
+    assert [node["name"] for node in parsed["nodes"]] == list(NODES)
+    assert len(parsed["history"]["levels"]) == 97

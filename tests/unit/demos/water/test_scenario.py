@@ -1,4 +1,4 @@
-"""What is written: everything is signed by its owner, in time order, and nothing is left out."""
+"""Every operation is signed by its owner, in time order, and none is left out."""
 
 from itertools import pairwise
 
@@ -69,10 +69,10 @@ def test_the_readings_come_in_time_order_and_are_all_there(world: World) -> None
 
 def test_a_reading_holds_the_value_that_was_simulated(world: World) -> None:
     network, day, gateways = world
-    place = [element.twin_id for element in network.elements].index("tank-1")
+    column = [element.twin_id for element in network.elements].index("tank-1")
     for reading in readings(network, day, gateways, steps=3):
         for each in reading.operations:
             if each.update_twin.twin_id == "tank-1":
                 (change,) = each.update_twin.changes
                 assert change.path == "level_m"
-                assert change.set.double_value == day.readings[reading.step][place]
+                assert change.set.double_value == day.readings[reading.step][column]

@@ -1,4 +1,4 @@
-"""The count: one hidden, doubled or diverging transaction is enough to spoil it."""
+"""One hidden, duplicated or diverging transaction is enough to fail the count."""
 
 import pytest
 from hypothesis import given

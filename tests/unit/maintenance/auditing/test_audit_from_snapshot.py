@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, NODE, Chain
-from tests.unit.maintenance.auditing.test_audit import edit, flipped, found
+from tests.unit.maintenance.auditing.test_audit import edit, first_finding, flipped
 from tests.unit.snapshots.conftest import snapshot_of
 from twinledger.consensus import Index
 from twinledger.maintenance.auditing.audit import audit_folder
@@ -94,7 +94,7 @@ def test_it_is_sound_and_says_where_it_began(folder: Path) -> None:
 )
 def test_what_is_wrong_is_still_found(folder: Path, key: bytes, height: int | None) -> None:
     edit(folder, "chain", key, flipped(3))
-    first = found(audit_folder(folder))
+    first = first_finding(audit_folder(folder))
     assert first.key == key
     assert height is None or first.height == height
 
@@ -104,7 +104,7 @@ def test_a_page_that_the_newest_state_needs_is_found(folder: Path) -> None:
     pages = [key for key, _ in chain.stores.chain.view.scan(b"n", b"o")]
     chain.close()
     edit(folder, "chain", pages[-1], flipped(20))
-    assert "tree" in found(audit_folder(folder)).record
+    assert "tree" in first_finding(audit_folder(folder)).record
 
 
 @pytest.mark.parametrize("kind", [b"n", b"g", RECEIPTS_FROM_KEY])
@@ -125,12 +125,12 @@ def test_what_the_node_keeps_of_older_heights_is_held_against_its_blocks(
 
 def test_a_damaged_log_is_named(folder: Path) -> None:
     edit(folder, "log", entry_key(120), flipped(80))
-    assert found(audit_folder(folder)).height == 120
+    assert first_finding(audit_folder(folder)).height == 120
 
 
 def test_without_its_snapshot_it_cannot_be_audited(folder: Path) -> None:
     shutil.rmtree(folder / "snapshots")
-    assert "is missing" in found(audit_folder(folder)).problem
+    assert "is missing" in first_finding(audit_folder(folder)).problem
 
 
 def test_another_chain_s_snapshot_is_not_begun_with(folder: Path, tmp_path: Path) -> None:

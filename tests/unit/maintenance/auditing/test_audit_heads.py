@@ -1,4 +1,4 @@
-"""An audit holds what was certified and signed against the chain, and the drill shows it."""
+"""An audit checks certified and signed heads against the chain, and the drill confirms it."""
 
 import shutil
 from collections.abc import Callable
@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import NODE, Chain
-from tests.unit.maintenance.auditing.test_audit import edit, flipped, found
+from tests.unit.maintenance.auditing.test_audit import edit, first_finding, flipped
 from tests.unit.snapshots.conftest import snapshot_of
 from tests.unit.snapshots.test_set_certificates import CHANGES, certificate, key_after, rotate
 from twinledger.consortium.nodes import witness_name
@@ -80,8 +80,8 @@ def test_a_sound_book_of_heads_passes(folder: Path) -> None:
 
 def other_signature(raw: bytes) -> bytes:
     """The same note with another byte in its last signature: it still reads as a note."""
-    place = raw.rindex(b"\n") - 12
-    return raw[:place] + (b"A" if raw[place : place + 1] != b"A" else b"B") + raw[place + 1 :]
+    offset = raw.rindex(b"\n") - 12
+    return raw[:offset] + (b"A" if raw[offset : offset + 1] != b"A" else b"B") + raw[offset + 1 :]
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_what_is_wrong_is_named_with_its_height(
 ) -> None:
     edit(folder, "heads", key, change)
     report = audit_folder(folder)
-    first = found(report)
+    first = first_finding(report)
     assert (first.height, first.store, first.key) == (height, "heads", key)
     assert report.findings.count == 1
 
@@ -118,7 +118,7 @@ def test_a_certificate_by_those_who_came_after_is_found(folder: Path) -> None:
         key.public_key
     )
     edit(folder, "heads", change_key(size), lambda _: head.encode() + b"\n" + line.encode())
-    assert found(audit_folder(folder)).height == CHANGES[0]
+    assert first_finding(audit_folder(folder)).height == CHANGES[0]
 
 
 def test_a_certificate_beside_a_snapshot_is_checked_too(folder: Path) -> None:
@@ -126,7 +126,7 @@ def test_a_certificate_beside_a_snapshot_is_checked_too(folder: Path) -> None:
     assert newest is not None
     first, second = read_certificates(newest.path)
     write_certificates(newest.path, [first, other_signature(second)])
-    finding = found(audit_folder(folder))
+    finding = first_finding(audit_folder(folder))
     assert finding.height == CHANGES[1]
     assert finding.store.startswith("snapshots/")
 
@@ -139,7 +139,7 @@ def test_a_signed_head_of_another_history_is_found(folder: Path) -> None:
         SignedMark(before.key, before.origin, 20, bytes(32), before.timestamp_s).encode(), sync=True
     )
     mark.close()
-    finding = found(audit_folder(folder))
+    finding = first_finding(audit_folder(folder))
     assert (finding.height, finding.store) == (19, "head.mark")
 
 
@@ -155,8 +155,8 @@ def test_every_kind_of_damage_to_what_was_signed_is_found_or_nothing_rests_on_it
         damaged = tmp_path / f"damaged-{number}"
         copy_folder(sound_heads, damaged)
         damage.do(damaged)
-        told = exercise(damage, damaged, tmp_path / "started")
-        assert told.passed, damage
+        outcome = exercise(damage, damaged, tmp_path / "started")
+        assert outcome.passed, damage
         done.append(f"{damage.target}, {damage.change}")
     for what in (
         "newest certificate",

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import Chain
-from tests.unit.maintenance.auditing.test_audit import edit, flipped, found
+from tests.unit.maintenance.auditing.test_audit import edit, first_finding, flipped
 from tests.unit.maintenance.auditing.test_audit_heads import other_signature
 from tests.unit.maintenance.test_recovering import FRESH, KEYS, opened, recovery_of
 from tests.unit.snapshots.test_set_certificates import CHANGES, key_after, rotate
@@ -128,7 +128,7 @@ def test_damage_to_the_chain_is_named_on_either_side_of_the_fork(
 ) -> None:
     edit(folder, "chain", key, flipped(3))
     report = audit_folder(folder)
-    first = found(report)
+    first = first_finding(report)
     assert (first.height, first.key) == (height, key)
     assert report.height == HEIGHT
 
@@ -139,7 +139,7 @@ def test_damage_to_the_log_ends_the_execution_on_either_side_of_the_fork(
 ) -> None:
     edit(folder, "log", entry_key(height), flipped(60))
     report = audit_folder(folder)
-    first = found(report)
+    first = first_finding(report)
     assert (first.height, first.store, report.height) == (height, "log", height - 1)
 
 
@@ -159,7 +159,7 @@ def test_damage_to_what_was_certified_is_named_in_either_epoch(
 ) -> None:
     edit(folder, "heads", key, change)
     report = audit_folder(folder)
-    first = found(report)
+    first = first_finding(report)
     assert (first.height, first.store, first.key) == (height, "heads", key)
     assert report.findings.count == 1
 
@@ -169,7 +169,7 @@ def test_a_certificate_by_the_witness_of_the_epoch_that_ended_counts_no_more(fol
     forged = certificate(chain, HEIGHT + 1, by=key_after(FORK))
     chain.close()
     edit(folder, "heads", NEWEST_KEY, lambda _: forged)
-    first = found(audit_folder(folder))
+    first = first_finding(audit_folder(folder))
     assert (first.height, first.key) == (HEIGHT, NEWEST_KEY)
 
 
@@ -180,5 +180,5 @@ def test_a_head_of_another_history_that_was_signed_in_the_new_epoch_is_found(fol
     other = SignedMark(before.key, before.origin, HEIGHT - 2, bytes(32), before.timestamp_s)
     mark._slots.write(other.encode(), sync=True)
     mark.close()
-    finding = found(audit_folder(folder))
+    finding = first_finding(audit_folder(folder))
     assert (finding.height, finding.store) == (HEIGHT - 3, "head.mark")

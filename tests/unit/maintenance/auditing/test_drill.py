@@ -17,9 +17,9 @@ from twinledger.storage.folder.copy import copy_folder
 
 @pytest.fixture(scope="module")
 def exercises(sound: Path) -> list[dict[str, Any]]:
-    told = CliRunner().invoke(root, ["node", "drill", str(sound), "--json"])
-    assert told.exit_code == 0, told.output
-    return list(json.loads(told.stdout))
+    result = CliRunner().invoke(root, ["node", "drill", str(sound), "--json"])
+    assert result.exit_code == 0, result.output
+    return list(json.loads(result.stdout))
 
 
 def test_every_damage_is_found_but_to_what_nothing_rests_on(exercises: list[dict[str, Any]]):
