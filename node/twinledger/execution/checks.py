@@ -1,7 +1,7 @@
-"""May this transaction be executed at all? The checks around its operations.
+"""The checks that a transaction must pass before its operations run: chain, time and authors.
 
-Admission uses them as well, with the node's newest state and its clock, so that what it lets in is
-what execution will let through.
+Admission runs them too, with the node's newest state and its clock, so that it admits only
+transactions that execution will accept.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from twinledger.ledger.transaction import Author
 
 
 def check_chain(transaction: Transaction, chain_id: bytes) -> None:
-    """Refuses, with WRONG_CHAIN, what is meant for another chain."""
+    """Raises WRONG_CHAIN if the transaction is meant for another chain."""
     if transaction.chain_id != chain_id:
         raise LedgerError(Code.WRONG_CHAIN, f"it names {transaction.chain_id.hex()}")
 
 
 def check_time(transaction: Transaction, time_us: int, limits: Limits) -> None:
-    """Refuses what has expired, or would have to be remembered for too long.
+    """Checks that the transaction has not expired, and that its id need not be kept too long.
 
     Raises:
         LedgerError: EXPIRED or LIFETIME_TOO_LONG.
@@ -38,7 +38,7 @@ def check_time(transaction: Transaction, time_us: int, limits: Limits) -> None:
 def check_signers(
     transaction: Transaction, state: StateView, time_us: int
 ) -> tuple[IdentityRecord, ...]:
-    """Finds every author's record.
+    """Returns every author's record, after checking that the author may sign now.
 
     Raises:
         LedgerError: UNKNOWN_SIGNER, IDENTITY_REVOKED or IDENTITY_NOT_VALID.

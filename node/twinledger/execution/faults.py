@@ -1,8 +1,8 @@
-"""Tells exceptions that a transaction caused from those that this node caused.
+"""Separates exceptions that a transaction caused from those that this node caused.
 
-What somebody else sent must never stop a node: it would stop all of them, and each again at every
-start. What ails one node must never become an outcome: its ledger would part from the others'. So
-all that a block asks for is judged in `attempt`: whatever that raises is a refusal, unless it came
+Input from others must never stop a node: it would stop all nodes, and again at every restart. A
+fault of one node must never become an outcome: its ledger would diverge from the others. So all
+content of a block is judged inside `attempt`, where any exception becomes a refusal unless it came
 from reading this node's own state.
 """
 
@@ -24,13 +24,13 @@ _REFUSALS: Final = REJECTIONS | RECOVERY.keys()
 
 
 def attempt(judge: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | LedgerError:
-    """Returns what a judgement returns, or the refusal that it raised.
+    """Calls a function and returns its result, or the refusal that it raised.
 
-    An exception that is no refusal is the cause of an EXECUTION_FAULT: this program did not foresee
-    the content, but every node runs the same program and comes to the same outcome.
+    Any other exception becomes the cause of an EXECUTION_FAULT: this program did not foresee the
+    content, but every node runs the same program and reaches the same outcome.
 
     Raises:
-        LedgerError: DATA_DAMAGED, when a record of the state does not read.
+        LedgerError: DATA_DAMAGED, if a record of the state cannot be decoded.
         MemoryError: this node has too little memory, and others may have enough.
     """
     try:
@@ -62,10 +62,10 @@ class OwnState:
         self._failure: Exception | None = None
 
     def attempt(self, judge: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | LedgerError:
-        """Does as the function `attempt`, for a judgement that reads this state.
+        """Calls a function that reads this state, as the module's `attempt` does.
 
         Raises:
-            Exception: also what reading the state raised, whoever caught it on its way.
+            Exception: also any exception from reading the state, even if the function caught it.
         """
         result = attempt(judge, *args, **kwargs)
         if self._failure is not None:
@@ -81,7 +81,7 @@ class OwnState:
             raise
 
     def tally(self, key: bytes) -> int:
-        """How many things are counted at a key."""
+        """Returns the count at a key."""
         try:
             return self._reader.tally(key)
         except Exception as error:

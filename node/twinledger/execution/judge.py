@@ -20,15 +20,15 @@ from twinledger.ledger.transaction import TransactionId
 
 
 class BlockJudge:
-    """Collects what the transactions of a block do, each seeing what those before it did.
+    """The results of a block's transactions so far. Each sees the effects of the earlier ones.
 
     Attributes:
         draft: The changes of the transactions judged so far.
         receipts: Their canonical receipts.
-        consumed: Those that used up their ids.
+        consumed: The transactions that used up their ids.
         updates: The updates of twins, in the order they happened.
-        refusals: Why the others had no effect.
-        faults: What was refused with EXECUTION_FAULT.
+        refusals: The reasons why transactions had no effect.
+        faults: The refusals with EXECUTION_FAULT.
     """
 
     def __init__(
@@ -65,12 +65,12 @@ class BlockJudge:
     def _admit(
         self, transaction: Transaction, prepared_error: LedgerError | None
     ) -> tuple[IdentityRecord, ...]:
-        """Every check before the operations; what fails here leaves the id free."""
+        """Runs the checks before the operations. A failure here leaves the id unused."""
         check_chain(transaction, self._chain_id)
         check_time(transaction, self._time_us, self._limits)
         authors = check_signers(transaction, self.draft, self._time_us)
         if prepared_error is not None:
-            raise prepared_error  # the signatures, which were checked beforehand
+            raise prepared_error  # the result of verifying the signatures
         if transaction.id in self._used or self._state.seen(transaction.id):
             raise LedgerError(Code.DUPLICATE)
         return authors
@@ -78,7 +78,7 @@ class BlockJudge:
     def _execute(
         self, index: int, transaction: Transaction, authors: tuple[IdentityRecord, ...]
     ) -> Receipt:
-        """All operations, or none: they work on an overlay that is dropped when one fails."""
+        """Applies all operations or none: they work on an overlay that is dropped if one fails."""
         draft = Overlay(self.draft)
         events: list[Event] = []
         refusal = self._state.attempt(self._apply, draft, index, transaction, authors, events)
@@ -97,7 +97,7 @@ class BlockJudge:
         authors: tuple[IdentityRecord, ...],
         events: list[Event],
     ) -> None:
-        """Does the operations in order, and adds the event of each."""
+        """Applies the operations in order, and appends the event of each."""
         authors_may_differ = False
         for operation_index, (kind, operation) in enumerate(transaction.operations):
             if authors_may_differ:
@@ -127,7 +127,7 @@ class BlockJudge:
         self.refusals.append(Refusal(index, error.code.value, failed_operation))
 
     def note_fault(self, transaction_id: bytes, error: LedgerError) -> None:
-        """Keeps a refusal for the node's log when this program did not foresee it."""
+        """Records a refusal for the node's log if this program did not foresee it."""
         if error.code is Code.EXECUTION_FAULT:
             self.faults.append(Fault(transaction_id, error))
 
@@ -136,5 +136,5 @@ def _updates(index: int, events: Iterable[Event]) -> list[Update]:
     return [
         Update(TwinId(event.subject), event.version, index, operation_index)
         for operation_index, event in enumerate(events)
-        if event.version > 0  # an identity has no version
+        if event.version > 0  # only twins have versions
     ]

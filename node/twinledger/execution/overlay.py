@@ -1,7 +1,7 @@
-"""Changes laid over a state that nobody else sees until they are agreed.
+"""Uncommitted changes on top of a state.
 
-Overlays stack: a transaction's lies over its block's, which lies over the parent's state. So a
-transaction that fails halfway leaves no trace, and the next one sees what the last one did.
+Overlays stack: a transaction's is on top of its block's, which is on top of the parent's state. So
+a transaction that fails halfway leaves no trace, and each one sees the effects of the one before.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ class Overlay:
 
     @property
     def changes(self) -> Mapping[bytes, bytes | None]:
-        """What was changed, in no particular order; None stands for a deleted key."""
+        """The changed keys, in no particular order; None marks a deleted key."""
         return self._changes
 
     @property
     def tallies(self) -> Mapping[bytes, int]:
-        """What was counted, in no particular order."""
+        """The changed counts, in no particular order."""
         return self._tallies
 
     def get(self, key: bytes) -> bytes | None:
@@ -46,16 +46,16 @@ class Overlay:
         self._changes[key] = None
 
     def tally(self, key: bytes) -> int:
-        """How many things are counted at a key, here or else in the base."""
+        """Returns the count at a key, from this overlay or else from the base."""
         counted = self._tallies.get(key)
         return self._base.tally(key) if counted is None else counted
 
     def count(self, key: bytes, by: int) -> int:
-        """Adds to the tally at a key; the sum."""
+        """Adds to the count at a key and returns the sum."""
         counted = self._tallies[key] = self.tally(key) + by
         return counted
 
     def take(self, above: Overlay) -> None:
-        """Makes the changes of an overlay that lies over this one."""
+        """Merges the changes of an overlay that is on top of this one."""
         self._changes.update(above.changes)
         self._tallies.update(above.tallies)

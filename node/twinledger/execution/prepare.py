@@ -1,6 +1,6 @@
-"""Everything about a transaction that can be judged without the state and without a clock.
+"""The checks of a transaction that need neither the state nor a clock.
 
-It is most of the work (the signature alone is more than half), it is pure, and it may be done in
+They are most of the work (the signature alone is more than half). They are pure, so they may run in
 threads before the block is executed, or at admission long before there is a block.
 """
 
@@ -18,13 +18,13 @@ from twinledger.ledger.limits import Limits
 
 @dataclass(frozen=True, slots=True)
 class Prepared:
-    """A transaction with the verdict on its form, its chain and its signatures.
+    """A transaction with the result of checking its form, its chain and its signatures.
 
     Attributes:
-        raw: The serialized SignedTransaction, as it travelled.
-        transaction: What was read; None when it is not well-formed.
-        error: What is wrong with it; None when nothing is, so far.
-        limits: What it was judged by.
+        raw: The serialized SignedTransaction, as received.
+        transaction: The parsed transaction; None if it is not well-formed.
+        error: The first check that failed; None if all passed.
+        limits: The limits under which it was checked.
     """
 
     raw: bytes
@@ -34,24 +34,24 @@ class Prepared:
 
 
 def prepare(raw: bytes, limits: Limits, chain_id: bytes) -> Prepared:
-    """Reads a transaction and checks its chain and its signatures, whatever the bytes are."""
+    """Parses a transaction and checks its chain and signatures. No bytes make it raise."""
     transaction = attempt(_read, raw, limits)
     if isinstance(transaction, LedgerError):
-        return Prepared(raw, None, _alone(transaction), limits)
+        return Prepared(raw, None, _without_traceback(transaction), limits)
     refusal = attempt(_check, transaction, chain_id)
     if refusal is not None:
-        return Prepared(raw, transaction, _alone(refusal), limits)
+        return Prepared(raw, transaction, _without_traceback(refusal), limits)
     return Prepared(raw, transaction, None, limits)
 
 
-def _alone(error: LedgerError) -> LedgerError:
-    """Leaves out what an error came upon: thousands are kept, each with the frames of all calls."""
+def _without_traceback(error: LedgerError) -> LedgerError:
+    """Strips an error's traceback: thousands are kept, and each would hold its stack frames."""
     error.__context__ = None  # a fault of this program still has its cause
     return error.with_traceback(None)
 
 
 def _read(raw: bytes, limits: Limits) -> Transaction:
-    """Parses a transaction, and refuses with TOO_LARGE what no block has room for."""
+    """Parses a transaction; raises TOO_LARGE if its work exceeds that of a whole block."""
     transaction = parse(raw, limits)
     work = work_of(transaction)
     if work > limits.max_block_work:
@@ -60,5 +60,5 @@ def _read(raw: bytes, limits: Limits) -> Transaction:
 
 
 def _check(transaction: Transaction, chain_id: bytes) -> None:
-    check_chain(transaction, chain_id)  # first: it spares the signatures of other chains
+    check_chain(transaction, chain_id)  # first: it saves verifying transactions of other chains
     check_signatures(transaction)

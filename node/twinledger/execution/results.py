@@ -1,4 +1,4 @@
-"""What execution takes and returns."""
+"""The input and the output of execution."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ class StateReader(CountedState, PageReader, Protocol):
     """The agreed state exactly after the parent block, and the pages of its trees."""
 
     def seen(self, transaction_id: TransactionId) -> bool:
-        """Whether a block up to the parent used up this id.
+        """Returns whether a block up to the parent used up this id.
 
-        The answer must be right for ids used up in blocks younger than ``max_lifetime_us``; it may
-        be either for older ones, because those have expired.
+        The answer must be right for ids used up in blocks younger than ``max_lifetime_us``. For
+        older ones it does not matter, because those transactions have expired.
         """
         ...
 
@@ -67,7 +67,7 @@ class Block:
 
 
 class Consumed(NamedTuple):
-    """A transaction that used up its id, with its place in the block."""
+    """A transaction that used up its id, with its position in the block."""
 
     transaction_id: TransactionId
     transaction_index: int
@@ -86,8 +86,9 @@ class Fault(NamedTuple):
     """Content of a block that this program did not foresee, for the node's log.
 
     Attributes:
-        transaction_id: Whose it is; empty for a configuration, and for bytes without an id.
-        error: EXECUTION_FAULT, with what was raised as its cause.
+        transaction_id: The transaction's id; empty for a configuration, and for bytes without an
+            id.
+        error: EXECUTION_FAULT, with the original exception as its cause.
     """
 
     transaction_id: bytes
@@ -96,7 +97,7 @@ class Fault(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Parent:
-    """What a block builds on.
+    """The values of the previous block that execution needs.
 
     Attributes:
         height: The parent's height.
@@ -126,7 +127,7 @@ class Parent:
 
 @dataclass(frozen=True, slots=True)
 class Execution:
-    """What became of a block.
+    """The result of executing a block.
 
     Attributes:
         header: The derived header.
@@ -134,15 +135,15 @@ class Execution:
         header_hash: Their hash.
         transactions: The serialized transactions, in order.
         receipts: The canonical receipts, one for each transaction.
-        writes: What changes in the state, keys ascending by bytes; None deletes.
-        tallies: The counts beside the state that change, keys ascending by bytes.
-        tree: What that changes in the state tree and in the trees of twins.
+        writes: The changes to the state, keys ascending by bytes; None deletes.
+        tallies: The changed counts beside the state, keys ascending by bytes.
+        tree: The changes to the state tree and to the trees of twins.
         consumed: The transactions that used up their ids.
         updates: The updates of twins, in the order they happened.
-        left_over: The last of the transactions, for which the block had no room: they were not
-            executed, and may stand in a later one.
-        refusals: Why transactions had no effect, in their order. No hash covers this.
-        faults: What was refused with EXECUTION_FAULT, to be mended in this program.
+        left_over: The trailing transactions for which the block had no room. They were not
+            executed, and may be included in a later block.
+        refusals: The reasons why transactions had no effect, in order. No hash covers them.
+        faults: The refusals with EXECUTION_FAULT; each is a bug in this program.
     """
 
     header: BlockHeader
@@ -160,7 +161,7 @@ class Execution:
     faults: tuple[Fault, ...] = field(default=(), compare=False)
 
     def as_parent(self) -> Parent:
-        """What the next block builds on."""
+        """Returns this block as the parent of the next."""
         return Parent(
             self.header.height,
             self.header_hash,

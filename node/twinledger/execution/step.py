@@ -35,11 +35,11 @@ from twinledger.ledger.trees.state_tree import TreeUpdate, update
 from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
 
 _NO_ROOM: Final = NOT_CONSUMED.encode()
-"""Of a transaction that the block had no room for."""
+"""The receipt of a transaction that the block had no room for."""
 
 
 def limits_of(state: StateView) -> Limits:
-    """The limits as a state has them: what the next block is executed by."""
+    """Returns the limits in a state, under which the next block is executed."""
     return load_consortium(state).limits
 
 
@@ -95,9 +95,9 @@ def _fitting(
 
 
 def _count_one_change(draft: Overlay, state: StateReader) -> None:
-    """A block is one change of who certifies, however many of its operations made one.
+    """Raises the witness set's number by at most one, however many operations changed the set.
 
-    Proofs lead from set to set by the blocks that changed it, and their numbers leave none out.
+    Proofs lead from set to set through the blocks that changed it, and need consecutive numbers.
     """
     leaf = draft.changes.get(CONSORTIUM_KEY)
     if leaf is None:
@@ -110,26 +110,26 @@ def _count_one_change(draft: Overlay, state: StateReader) -> None:
 def _record_votes(
     own: OwnState, judge: BlockJudge, payload: bytes, parent: Parent, chain_id: bytes
 ) -> None:
-    """Put into the state who orders, and into the consortium's leaf who votes from here on."""
+    """Stores a Raft configuration, and records in the consortium's leaf which nodes vote."""
     try:
         configuration = Configuration.decode(payload)
     except BadConfiguration:
-        return  # no follower takes it; if it stands in a log all the same, it has one meaning
+        return  # followers refuse it; if it is in a log anyway, all nodes ignore it alike
     if configuration.record:
         _open_epoch(own, judge, configuration, parent, chain_id)
         return
     draft = judge.draft
     draft.put(CONFIGURATION_KEY, encode(payload))
-    before = load_consortium(draft)
-    after = with_votes(before, configuration)
-    if after != before:
+    previous = load_consortium(draft)
+    after = with_votes(previous, configuration)
+    if after != previous:
         draft.put(CONSORTIUM_KEY, after.encode())
 
 
 def _open_epoch(
     own: OwnState, judge: BlockJudge, configuration: Configuration, parent: Parent, chain_id: bytes
 ) -> None:
-    """Begin a new epoch as the members signed it; what they did not sign changes nothing."""
+    """Opens a new epoch from a recovery file. One that the members did not sign has no effect."""
     above, fork = Overlay(judge.draft), (parent.height, parent.header_hash)
     opened = own.attempt(open_epoch, above, configuration, fork, chain_id)
     if isinstance(opened, LedgerError):
@@ -175,7 +175,7 @@ def _seal(
 
 
 def genesis_block(genesis: Genesis) -> Execution:
-    """The block at height 0: no transactions, and the writes that genesis makes."""
+    """Returns the block at height 0: no transactions, and the writes of the genesis file."""
     writes: dict[bytes, bytes | None] = dict(sorted(genesis.writes().items()))
     tree = update(_NoPages(), None, 0, writes)
     header = BlockHeader(
@@ -203,7 +203,7 @@ def genesis_block(genesis: Genesis) -> Execution:
 
 
 class _NoPages:
-    """Before genesis there is no tree."""
+    """The page reader for genesis, before which there is no tree."""
 
     def tree_page(self, key: PageKey) -> Page:
         raise LedgerError(Code.INTERNAL, f"genesis has no page {key} to read")

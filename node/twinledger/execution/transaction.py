@@ -26,14 +26,14 @@ class Transaction:
 
     Attributes:
         id: The hash that names it.
-        raw: The serialized SignedTransaction, as it travelled.
+        raw: The serialized SignedTransaction, as received.
         body: The serialized TransactionBody, as it was signed.
         chain_id: The chain it is meant for.
-        authors: Who signs, at least one, nobody twice.
+        authors: The signing identities: at least one, none twice.
         signatures: One for each author, in their order, 64 bytes each.
         expires_at_us: The last block time at which it may be executed.
         salt: 16 random bytes.
-        operations: What it asks for, in order.
+        operations: The parsed operations, in order.
     """
 
     id: TransactionId
@@ -48,7 +48,7 @@ class Transaction:
 
 
 def parse(raw: bytes, limits: Limits) -> Transaction:
-    """Reads a transaction and makes every check that needs neither state nor clock nor keys.
+    """Parses a transaction and makes every check that needs no state, clock or signature.
 
     Raises:
         LedgerError: TOO_LARGE, MALFORMED, UNKNOWN_FIELD, or the code of the part that is wrong.
@@ -126,10 +126,10 @@ def _read_numbered(index: int, message: operation_pb2.Operation, limits: Limits)
 
 
 def check_signatures(transaction: Transaction) -> None:
-    """Checks the signature of every author, and of every key that has to show whose it is.
+    """Verifies the signature of every author, and the proof of every key being registered.
 
     Raises:
-        LedgerError: BAD_SIGNATURE, naming whose.
+        LedgerError: BAD_SIGNATURE, naming the author or the key's owner.
     """
     message = domains.SIGN_TRANSACTION + transaction.body
     for author, signature in zip(transaction.authors, transaction.signatures, strict=True):

@@ -1,7 +1,7 @@
-"""What a block's changes make of the state tree, and of the trees of the twins they touch.
+"""Applies a block's changes to the state tree and to the trees of the changed twins.
 
-Both are changed once for a block, when every transaction was judged: a hot twin's tree is not
-hashed again for each of its updates. The twins' trees come first, for their roots stand in the
+The trees are updated once per block, after all transactions were judged, so a busy twin's tree is
+not hashed again for each update. The twins' trees come first, because their roots are part of the
 twins' records, which are leaves of the state tree.
 """
 
@@ -23,29 +23,29 @@ from twinledger.twins.tree import TwinLeaf, update_tree
 def update_trees(
     reader: PageReader, parent: Branch | None, height: int, draft: Overlay
 ) -> TreeUpdate:
-    """Changes the trees as the draft says, and puts the twins' new roots into the draft.
+    """Applies the draft's changes to the trees, and puts the twins' new roots into the draft.
 
     Args:
-        reader: Gives the pages of the parent's trees.
+        reader: Reads the pages of the parent's trees.
         parent: Root and height of the parent's state tree; None for genesis.
-        height: The block's.
-        draft: What the block's transactions changed.
+        height: The block's height.
+        draft: The changes of the block's transactions.
 
     Returns:
         The state tree's root, with the pages of all the trees.
 
     Raises:
-        LedgerError: DATA_DAMAGED, when a page is not what the page above it says; INTERNAL,
-            when an operation wrote a key of no known state kind.
+        LedgerError: DATA_DAMAGED if a page does not match the hash in the page above it; INTERNAL
+            if an operation wrote a key of no known state kind.
     """
     pages: dict[PageKey, Page] = {}
     stale: list[PageKey] = []
     own, leaves = _changes_by_tree(draft)
     for twin_id, changes in sorted(leaves.items()):
-        done = _update_twin(reader, twin_id, height, changes, draft)
-        if done is not None:
-            pages.update(done.pages)
-            stale += done.stale
+        tree_update = _update_twin(reader, twin_id, height, changes, draft)
+        if tree_update is not None:
+            pages.update(tree_update.pages)
+            stale += tree_update.stale
             key = twin_key(twin_id)
             own[key] = draft.get(key)
     state = update(reader, parent, height, own)
@@ -76,8 +76,8 @@ def _update_twin(
     draft: Overlay,
 ) -> TreeUpdate | None:
     twin = load_twin(draft, twin_id)
-    done = update_tree(reader, twin_id, twin.tree, height, changes)
-    if done is not None:
-        after = twin.with_tree(Branch(done.root, height))
+    tree_update = update_tree(reader, twin_id, twin.tree, height, changes)
+    if tree_update is not None:
+        after = twin.with_tree(Branch(tree_update.root, height))
         draft.put(twin_key(twin_id), after.encode())
-    return done
+    return tree_update

@@ -1,9 +1,10 @@
-"""How much work a transaction may cause, known from its bytes alone, and what fits a block.
+"""The cost of a transaction, computed from its bytes alone, and how many fit a block.
 
-Nothing is measured while a block is executed: an optimisation would change outcomes then. Each
-operation costs at most a constant, and an amount for each property that it changes, at every limit;
-the numbers here are those amounts in microseconds of an ordinary machine (``scripts/bench hostile``
-measures them). So the agreed ``max_block_work`` bounds the time of every block, whoever made it.
+Nothing is measured while a block is executed, or an optimisation would change outcomes. At every
+limit, an operation costs at most a constant plus an amount for each property that it changes. Each
+kind of operation states these amounts, in microseconds of an ordinary machine (``scripts/bench
+hostile`` measures them). So the agreed ``max_block_work`` bounds the time of every block, even one
+from a hostile leader.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from twinledger.ledger.limits import Limits
 
 _TRANSACTION: Final = 40
 _AUTHOR: Final = 10
-"""Of each author, once and for each operation: any of them may be the one who may do it."""
+"""The cost of each author, once and again per operation: any of them may hold the permission."""
 
 
 def work_of(transaction: Transaction) -> int:
@@ -31,10 +32,10 @@ def work_of(transaction: Transaction) -> int:
 
 
 def count_within_size(transactions: Iterable[bytes], limits: Limits) -> int:
-    """How many of a block's transactions, from the first on, its limits have room for."""
+    """Returns how many leading transactions fit a block's limits on number and bytes."""
     count = size = 0
     for raw in transactions:
-        # What is longer than any may be is refused unread. It must not keep out those after it.
+        # An oversized transaction is refused unparsed, and must not keep out those after it.
         size += len(raw) if len(raw) <= limits.max_transaction_bytes else 0
         if count == limits.max_block_transactions or size > limits.max_block_bytes:
             break
@@ -43,7 +44,7 @@ def count_within_size(transactions: Iterable[bytes], limits: Limits) -> int:
 
 
 def count_within_work(transactions: Iterable[Transaction | None], limits: Limits) -> int:
-    """The same by their work; None stands for what is not well-formed, which costs nothing."""
+    """Returns how many fit a block's work limit. None is a malformed one, which costs nothing."""
     count = work = 0
     for transaction in transactions:
         work += work_of(transaction) if transaction is not None else 0

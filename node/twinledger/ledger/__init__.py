@@ -1,14 +1,13 @@
 """The ledger's values: transactions, blocks, receipts, hashes, and the errors of the whole project.
 
-What it is for: everything that is hashed or signed, byte by byte as ``docs/formats`` says.
-What it never does: I/O, clocks, randomness (a caller brings salts and times), and state: nothing
-here knows whether a twin exists.
+Everything that is hashed or signed is defined here, byte by byte as ``docs/formats`` says. The
+package does no I/O and reads no clock; callers pass in salts and times. It has no state and knows
+none of the operations of the layers above.
 
-Read in this order: ``errors`` and ``catalogue`` (how anything is refused), ``canonical`` (the one
-encoding of agreed state), ``values`` and ``operations`` (what a transaction may say),
-``transaction`` (how it is read, signed and named), then ``merkle``, ``header``, ``receipt`` and
-``block`` (what becomes of it), ``state`` (what the layers above read and write), and the trees
-that prove it: ``state_tree_page``, ``state_tree``, ``state_prover`` and ``state_proof`` (what is
-agreed), ``history_tree`` and ``history_proof`` (how it came about). Last what members sign:
-``note``, ``checkpoint``, ``cosignature`` and, against who signs two histories, ``evidence``.
+Read in this order: ``errors`` and ``catalogue`` (error codes), ``canonical`` (the encoding of
+agreed state), ``names``, ``values`` and ``limits`` (the content of operations), ``wire``, ``keys``
+and ``transaction`` (building and signing), ``block``, ``header`` and ``receipt`` (the chain),
+``state`` (the interface that operations read and write), ``trees`` (Merkle trees and their proofs)
+and ``heads`` (the statements that members sign). ``json_form`` is the JSON dialect; ``key_file``,
+``key_proof`` and ``read_token`` are small formats of their own.
 """

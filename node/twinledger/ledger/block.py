@@ -12,9 +12,9 @@ from twinledger.ledger.wire import read_message
 from twinledger.v1 import block_pb2
 
 PAYLOAD_BYTES_MAX: Final = 3 << 20
-"""More than any limits allow, with what a BlockBody adds around its transactions."""
+"""An upper bound on a payload under any limits, including the framing of its transactions."""
 TRANSACTIONS_MAX: Final = RANGES["max_block_transactions"][1]
-"""The same for their number."""
+"""An upper bound on the number of transactions under any limits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class BlockBody:
 
     @classmethod
     def decode(cls, payload: bytes) -> BlockBody:
-        """Reads a payload, whatever limits are in force.
+        """Decodes a payload, independently of the limits in force.
 
         Raises:
             LedgerError: MALFORMED, UNKNOWN_FIELD or TOO_LARGE.
@@ -49,10 +49,10 @@ class BlockBody:
 
     @classmethod
     def decode_or_empty(cls, payload: bytes) -> BlockBody:
-        """Reads a payload; what is no valid body counts as an empty one at its parent's time.
+        """Decodes a payload. An invalid one counts as an empty body at its parent's time.
 
         Such an entry can only come from a faulty leader. It is in the log already and every node
-        must do the same with it, so it is executed as an empty block rather than refused.
+        must treat it alike, so it is executed as an empty block rather than refused.
         """
         try:
             return cls.decode(payload)
@@ -61,7 +61,7 @@ class BlockBody:
 
 
 EMPTY = BlockBody(0, ())
-"""Of an empty payload: no transactions, and no time later than the parent's."""
+"""The body of an empty payload: no transactions, and no time later than the parent's."""
 
 
 def executed_transactions(payload: bytes, receipts: int) -> tuple[bytes, ...]:

@@ -1,8 +1,8 @@
 """The one encoding of everything in agreed state and in receipts.
 
-The encoding is the project's own because a library's release must not fork the state. Its table
-stands in ``docs/formats``, "Canonical values". One value has one encoding, and a decoder accepts
-nothing else.
+The encoding is the project's own, so that a new release of a library cannot fork the state. It is
+specified in ``docs/formats``, "Canonical values". Each value has one encoding, and a decoder
+accepts nothing else.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError, invariant
 V = TypeVar("V")
 
 MAX_DEPTH = 16
-"""Lists and maps inside one another."""
+"""How deeply lists and maps may nest."""
 INT_MIN = -(2**63)
 INT_MAX = 2**63 - 1
 
@@ -33,7 +33,7 @@ _SIZE = struct.Struct(">I")
 
 @dataclass(frozen=True, slots=True)
 class Timestamp:
-    """A point in time, microseconds since 1970. A type of its own: it never passes as an int."""
+    """A point in time, microseconds since 1970. It is a type of its own, distinct from int."""
 
     us: int
 
@@ -48,7 +48,7 @@ def encode(value: CanonicalValue) -> bytes:
     """Encodes a value.
 
     Raises:
-        LedgerError: NOT_FINITE, VALUE_TOO_DEEP, or BAD_VALUE for what has no encoding.
+        LedgerError: NOT_FINITE, VALUE_TOO_DEEP, or BAD_VALUE for a value without an encoding.
     """
     return b"".join(_encode_all((value,), 0))
 
@@ -72,7 +72,7 @@ def _encode_container(value: Any, depth: int) -> bytes:
         raise LedgerError(Code.BAD_VALUE, f"{type(value).__name__} has no canonical encoding")
     if depth >= MAX_DEPTH:
         raise LedgerError(Code.VALUE_TOO_DEEP, f"at most {MAX_DEPTH} lists and maps nest")
-    # Of what a few bytes on the wire can ask for, this would take longest.
+    # Empty containers are precomputed: per byte on the wire they would be the slowest input.
     return container(value, depth) if value else _EMPTY[type(value)]
 
 
@@ -134,7 +134,7 @@ _EMPTY: dict[type, bytes] = {list: _TAGGED_SIZE.pack(8, 0), dict: _TAGGED_SIZE.p
 
 
 def decode(raw: bytes) -> CanonicalValue:
-    """Decodes a value, and only what ``encode`` could have written.
+    """Decodes a value. Accepts only bytes that ``encode`` could have written.
 
     Raises:
         LedgerError: MALFORMED.
@@ -144,7 +144,7 @@ def decode(raw: bytes) -> CanonicalValue:
 
 
 def decode_first(raw: bytes) -> tuple[CanonicalValue, int]:
-    """Decodes the value that the bytes begin with, and tells where it ends.
+    """Returns the value that the bytes begin with, and the offset of its end.
 
     Raises:
         LedgerError: MALFORMED.
@@ -153,7 +153,7 @@ def decode_first(raw: bytes) -> tuple[CanonicalValue, int]:
 
 
 def _whole(raw: bytes, read: Callable[[bytes], tuple[V, int]]) -> V:
-    """What a reader finds in the bytes, when it finds no fault and leaves none over."""
+    """Returns a reader's result, after checking that it consumed all the bytes."""
     value, end = _guarded(raw, read)
     if end != len(raw):
         raise LedgerError(Code.MALFORMED, "bytes follow a canonical value")
@@ -169,79 +169,79 @@ def _guarded(raw: bytes, read: Callable[[bytes], tuple[V, int]]) -> tuple[V, int
         raise LedgerError(Code.MALFORMED, "a canonical text is not UTF-8") from None
 
 
-def _read(raw: bytes, at: int = 0, depth: int = 0) -> tuple[Any, int]:
-    tag = raw[at]
+def _read(raw: bytes, offset: int = 0, depth: int = 0) -> tuple[Any, int]:
+    tag = raw[offset]
     if tag >= len(_READERS):
         raise LedgerError(Code.MALFORMED, f"canonical kind {tag} is unknown")
-    return _READERS[tag](raw, at + 1, depth)
+    return _READERS[tag](raw, offset + 1, depth)
 
 
-def _read_int(raw: bytes, at: int, _depth: int) -> tuple[int, int]:
-    return _INT.unpack_from(raw, at)[0], at + 8
+def _read_int(raw: bytes, offset: int, _depth: int) -> tuple[int, int]:
+    return _INT.unpack_from(raw, offset)[0], offset + 8
 
 
-def _read_double(raw: bytes, at: int, _depth: int) -> tuple[float, int]:
-    value = _DOUBLE.unpack_from(raw, at)[0]
+def _read_double(raw: bytes, offset: int, _depth: int) -> tuple[float, int]:
+    value = _DOUBLE.unpack_from(raw, offset)[0]
     if not math.isfinite(value):
         raise LedgerError(Code.MALFORMED, "a canonical double is not finite")
-    return value, at + 8
+    return value, offset + 8
 
 
-def _read_timestamp(raw: bytes, at: int, _depth: int) -> tuple[Timestamp, int]:
-    return Timestamp(_INT.unpack_from(raw, at)[0]), at + 8
+def _read_timestamp(raw: bytes, offset: int, _depth: int) -> tuple[Timestamp, int]:
+    return Timestamp(_INT.unpack_from(raw, offset)[0]), offset + 8
 
 
-def _read_sized(raw: bytes, at: int) -> tuple[bytes, int]:
-    size = _SIZE.unpack_from(raw, at)[0]
-    start = at + 4
+def _read_sized(raw: bytes, offset: int) -> tuple[bytes, int]:
+    size = _SIZE.unpack_from(raw, offset)[0]
+    start = offset + 4
     end = start + size
     if end > len(raw):
         raise LedgerError(Code.MALFORMED, "a canonical length points past the end")
     return raw[start:end], end
 
 
-def _read_string(raw: bytes, at: int, _depth: int) -> tuple[str, int]:
-    text, end = _read_sized(raw, at)
+def _read_string(raw: bytes, offset: int, _depth: int) -> tuple[str, int]:
+    text, end = _read_sized(raw, offset)
     return text.decode(), end
 
 
-def _read_bytes(raw: bytes, at: int, _depth: int) -> tuple[bytes, int]:
-    return _read_sized(raw, at)
+def _read_bytes(raw: bytes, offset: int, _depth: int) -> tuple[bytes, int]:
+    return _read_sized(raw, offset)
 
 
-def _read_list(raw: bytes, at: int, depth: int) -> tuple[list[Any], int]:
-    count, at = _read_count(raw, at, depth)
+def _read_list(raw: bytes, offset: int, depth: int) -> tuple[list[Any], int]:
+    count, offset = _read_count(raw, offset, depth)
     items = []
     for _ in range(count):
-        item, at = _read(raw, at, depth + 1)
+        item, offset = _read(raw, offset, depth + 1)
         items.append(item)
-    return items, at
+    return items, offset
 
 
-def _read_map(raw: bytes, at: int, depth: int) -> tuple[dict[str, Any], int]:
-    count, at = _read_count(raw, at, depth)
+def _read_map(raw: bytes, offset: int, depth: int) -> tuple[dict[str, Any], int]:
+    count, offset = _read_count(raw, offset, depth)
     entries: dict[str, Any] = {}
     previous = None
     for _ in range(count):
-        key, at = _read_sized(raw, at)
+        key, offset = _read_sized(raw, offset)
         if previous is not None and key <= previous:
             raise LedgerError(Code.MALFORMED, "a canonical map's keys are not ascending")
         previous = key
-        entries[key.decode()], at = _read(raw, at, depth + 1)
-    return entries, at
+        entries[key.decode()], offset = _read(raw, offset, depth + 1)
+    return entries, offset
 
 
-def _read_count(raw: bytes, at: int, depth: int) -> tuple[int, int]:
+def _read_count(raw: bytes, offset: int, depth: int) -> tuple[int, int]:
     if depth >= MAX_DEPTH:
         raise LedgerError(Code.MALFORMED, f"more than {MAX_DEPTH} lists and maps nest")
-    return _SIZE.unpack_from(raw, at)[0], at + 4
+    return _SIZE.unpack_from(raw, offset)[0], offset + 4
 
 
 # By the first byte of the encoding.
 _READERS: tuple[Callable[[bytes, int, int], tuple[Any, int]], ...] = (
-    lambda _raw, at, _depth: (None, at),
-    lambda _raw, at, _depth: (False, at),
-    lambda _raw, at, _depth: (True, at),
+    lambda _raw, offset, _depth: (None, offset),
+    lambda _raw, offset, _depth: (False, offset),
+    lambda _raw, offset, _depth: (True, offset),
     _read_int,
     _read_double,
     _read_string,
@@ -253,54 +253,54 @@ _READERS: tuple[Callable[[bytes, int, int], tuple[Any, int]], ...] = (
 
 
 class MapForm:
-    """A canonical map with fixed keys and kinds of values, as the leaves of the state are.
+    """A canonical map with fixed keys and value types, as the leaves of the state are.
 
-    It gives the same bytes as ``encode`` and takes only those, without sorting the keys, without a
-    dict for each leaf, and without the price of ``match`` (twice that of the decoding).
+    It writes the same bytes as ``encode`` and accepts only those. It is faster because it sorts no
+    keys, builds no dict for each leaf, and needs no ``match`` (which costs twice the decoding).
     """
 
     __slots__ = ("_fields", "_template", "keys")
 
     def __init__(self, **kinds: type) -> None:
-        """Takes each key's type, keys strictly ascending by bytes; ``object`` lets any value in."""
+        """Takes each key's type, keys strictly ascending by bytes; ``object`` allows any value."""
         self.keys = tuple(kinds)
         texts = [key.encode() for key in kinds]
         invariant(texts == sorted(texts), "a form's keys are not ascending")
         prefixes = [_SIZE.pack(len(text)) + text for text in texts]
         prefixes[0] = _TAGGED_SIZE.pack(9, len(kinds)) + prefixes[0]
         self._fields = tuple(zip(prefixes, kinds.values(), strict=True))
-        # A key, and room for its value, in turn.
+        # Keys alternate with slots for their values.
         self._template = [part for prefix in prefixes for part in (prefix, b"")]
 
     def encode(self, *values: CanonicalValue) -> bytes:
-        """The map of these values, in the order of the keys; raises as ``encode`` does."""
+        """Encodes the map of these values, given in key order; raises as ``encode`` does."""
         return self.join(*_encode_all(values, 1))
 
     def join(self, *values: bytes) -> bytes:
-        """The map of these values, each encoded, in the order of the keys."""
+        """Returns the map of these encoded values, given in key order."""
         parts = self._template.copy()
         parts[1::2] = values
         return b"".join(parts)
 
     def split(self, raw: bytes) -> list[Any]:
-        """The values of such a map, in the order of the keys, each of its key's type.
+        """Returns the values of such a map in key order, after checking their types.
 
         Raises:
             LedgerError: MALFORMED.
         """
         return _whole(raw, self._read)
 
-    def take_out(self, raw: bytes, place: int) -> tuple[Any, bytes]:
-        """The value at a place of the form but the first, and the map that is left without it.
+    def take_out(self, raw: bytes, position: int) -> tuple[Any, bytes]:
+        """Returns the value at a position other than the first, and the map without that entry.
 
-        What comes behind that place is not read.
+        The entries after that position are not decoded.
 
         Raises:
             LedgerError: MALFORMED.
         """
         value, start, end = None, 0, 0
         try:
-            for prefix, kind in self._fields[: place + 1]:
+            for prefix, kind in self._fields[: position + 1]:
                 start = end
                 value, end = _read_field(raw, start, prefix, kind)
         except (struct.error, IndexError, UnicodeDecodeError):
@@ -309,7 +309,7 @@ class MapForm:
         return value, header + raw[len(header) : start] + raw[end:]
 
     def last(self, raw: bytes) -> bytes:
-        """The encoding of such a map's last value, which is not read, however long it is.
+        """Returns the encoding of such a map's last value, without decoding it.
 
         Raises:
             LedgerError: MALFORMED.
@@ -327,17 +327,17 @@ class MapForm:
 
     def _read(self, raw: bytes) -> tuple[list[Any], int]:
         values = []
-        at = 0
+        offset = 0
         for prefix, kind in self._fields:
-            value, at = _read_field(raw, at, prefix, kind)
+            value, offset = _read_field(raw, offset, prefix, kind)
             values.append(value)
-        return values, at
+        return values, offset
 
 
-def _read_field(raw: bytes, at: int, prefix: bytes, kind: type) -> tuple[Any, int]:
-    if not raw.startswith(prefix, at):
+def _read_field(raw: bytes, offset: int, prefix: bytes, kind: type) -> tuple[Any, int]:
+    if not raw.startswith(prefix, offset):
         raise LedgerError(Code.MALFORMED, "a canonical map has other keys")
-    value, at = _read(raw, at + len(prefix), 1)
+    value, offset = _read(raw, offset + len(prefix), 1)
     if type(value) is not kind and kind is not object:
         raise LedgerError(Code.MALFORMED, "a canonical map holds another kind of value")
-    return value, at
+    return value, offset

@@ -1,4 +1,4 @@
-"""The prefixes that keep bytes made for one purpose from passing for another.
+"""Domain separation: prefixes that keep bytes made for one purpose from passing for another.
 
 Each is ASCII text that ends in one zero byte; see ``docs/formats``, "Domains".
 """
@@ -36,9 +36,9 @@ SNAPSHOT: Final = b"twinledger/v1/snapshot\0"
 SNAPSHOT_CHUNK: Final = b"twinledger/v1/snapshot-chunk\0"
 
 ZERO_HASH: Final = bytes(32)
-"""Stands where a chain of hashes begins."""
+"""The start value of a hash chain."""
 
 
 def domain_hash(prefix: bytes, content: bytes) -> bytes:
-    """SHA-256 of a domain's prefix followed by the content."""
+    """Returns the SHA-256 of a domain's prefix followed by the content."""
     return sha256(prefix + content).digest()

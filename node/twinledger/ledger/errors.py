@@ -1,13 +1,8 @@
 """The errors of twinledger: one class, one stable code for each reason.
 
-::
-
-    Exception
-      LedgerError          carries a Code, a detail, and how long to wait
-
-There is one class because callers act on the code, not on the class: the same code travels in
-gRPC errors, in receipts, in the CLI's JSON and in ``last_exit.json``. What each code means and what
-to do about it stands in ``catalogue``.
+There is one class because callers act on the code, not on the class: the same code appears in gRPC
+errors, in receipts, in the CLI's JSON and in ``last_exit.json``. ``catalogue`` says what each code
+means and what to do about it.
 """
 
 from __future__ import annotations
@@ -19,11 +14,11 @@ __all__ = ["Code", "LedgerError", "invariant"]
 
 
 class LedgerError(Exception):
-    """Something was refused or went wrong, for a reason with a code.
+    """A refusal or failure, with a stable code for its reason.
 
     Attributes:
         code: The stable reason.
-        detail: What exactly, for a person; may be empty.
+        detail: The particulars, for a person; may be empty.
         retry_after_us: How long to wait before trying again, microseconds; 0 when not known.
     """
 
@@ -35,13 +30,13 @@ class LedgerError(Exception):
 
     @property
     def message(self) -> str:
-        """What happened, in a sentence."""
+        """A sentence that describes the error."""
         sentence = CATALOGUE[self.code].sentence
         return f"{sentence}: {self.detail}." if self.detail else f"{sentence}."
 
     @property
     def next_step(self) -> str:
-        """What to do next, in a sentence."""
+        """A sentence that advises the reader on the next step."""
         return CATALOGUE[self.code].next_step
 
     def __str__(self) -> str:
@@ -49,13 +44,13 @@ class LedgerError(Exception):
 
 
 def invariant(condition: object, message: str) -> None:
-    """Stops what must never go on.
+    """Raises if a condition that must always be true is false.
 
-    Unlike ``assert`` it also holds under ``python -O``.
+    Unlike ``assert`` it also works under ``python -O``.
 
     Args:
-        condition: What must be true.
-        message: A constant sentence; formatting one would cost more than the check.
+        condition: The condition.
+        message: A sentence. On hot paths a constant one: formatting costs more than the check.
 
     Raises:
         LedgerError: INTERNAL, when the condition is false.

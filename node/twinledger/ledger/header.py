@@ -18,7 +18,7 @@ _LAYOUT = struct.Struct(">BQQQ32s32s32s32s32s")
 
 @dataclass(frozen=True, slots=True)
 class BlockHeader:
-    """What a block was and what it led to.
+    """The summary of a block's content and of the state after it.
 
     Attributes:
         height: The index of its log entry; 0 is genesis.
@@ -67,9 +67,9 @@ class BlockHeader:
         """
         if len(raw) != SIZE:
             raise LedgerError(Code.MALFORMED, f"a header has {SIZE} bytes, not {len(raw)}")
-        found, *fields = _LAYOUT.unpack(raw)
-        if found != FORMAT:
-            raise LedgerError(Code.MALFORMED, f"header format {found} is unknown")
+        version, *fields = _LAYOUT.unpack(raw)
+        if version != FORMAT:
+            raise LedgerError(Code.MALFORMED, f"header format {version} is unknown")
         return cls(*fields)
 
 

@@ -1,9 +1,10 @@
-"""How private keys are written down: one JSON object a file, sealed with a passphrase or not.
+"""The format of private key files: one JSON object per file, optionally sealed with a passphrase.
 
-Fields: `purpose`, `name` (whose key it is, member/name), `public_key` (hex), and either
-`private_key` (hex) or, sealed, `salt`, `operations`, `memory` (what argon2id is given, memory in
-bytes) and `sealed_key` (hex of libsodium's secretbox: nonce || box). A private key of Ed25519 is
-its 32-byte seed; one of a transport is PKCS #8 in PEM, and its public half its certificate in DER.
+Fields: `purpose`, `name` (the key's owner, member/name), `public_key` (hex), and either
+`private_key` (hex) or, if sealed, `salt`, `operations`, `memory` (the parameters of argon2id,
+memory in bytes) and `sealed_key` (hex of libsodium's secretbox: nonce || box). An Ed25519 private
+key is its 32-byte seed. A transport key is PKCS #8 in PEM, and its public half is its certificate
+in DER.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _MEMORY: Final = range(nacl.pwhash.argon2id.MEMLIMIT_MIN, (1 << 30) + 1)
 
 
 class Purpose(StrEnum):
-    """What a key is for; it is used for nothing else."""
+    """The use of a key; it is used for nothing else."""
 
     IDENTITY = "identity"
     WITNESS = "witness"
@@ -46,7 +47,7 @@ class Purpose(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class SealCost:
-    """What a try of a passphrase costs: passes over so many bytes."""
+    """The cost of trying one passphrase: argon2id's passes, and its memory in bytes."""
 
     operations: int = nacl.pwhash.argon2id.OPSLIMIT_MODERATE
     memory: int = nacl.pwhash.argon2id.MEMLIMIT_MODERATE
@@ -57,14 +58,14 @@ MODERATE: Final = SealCost()
 
 @dataclass(frozen=True, slots=True)
 class StoredKey:
-    """What a key file says.
+    """The content of a key file.
 
     Attributes:
-        purpose: What the key is for.
-        name: Whose key it is.
+        purpose: The key's use.
+        name: The key's owner.
         public_key: Its public half; readable without the passphrase.
         private_key: Its private half; empty while it is sealed.
-        seal: What a passphrase opens; None when there is no seal.
+        seal: The encrypted private half; None if the key is not sealed.
     """
 
     purpose: Purpose
@@ -89,17 +90,17 @@ class StoredKey:
         return json.dumps({**fields, **secret}, indent=2) + "\n"
 
     def sealed(self, passphrase: bytes, cost: SealCost = MODERATE) -> StoredKey:
-        """The same key, its private half behind a passphrase."""
+        """Returns the same key with its private half encrypted by a passphrase."""
         salt = nacl.utils.random(nacl.pwhash.argon2id.SALTBYTES)
         box = _box(passphrase, salt, cost)
         seal = Seal(salt, cost, bytes(box.encrypt(self.private_key)))
         return StoredKey(self.purpose, self.name, self.public_key, b"", seal)
 
     def opened(self, passphrase: bytes) -> StoredKey:
-        """The same key with its private half.
+        """Returns the same key with its private half decrypted.
 
         Raises:
-            LedgerError: KEY_LOCKED when it is not this passphrase.
+            LedgerError: KEY_LOCKED if the passphrase is wrong.
         """
         if self.seal is None:
             return self
@@ -111,7 +112,7 @@ class StoredKey:
 
     @classmethod
     def decode(cls, text: str) -> StoredKey:
-        """Reads the file's text; nothing is opened and no key is checked.
+        """Parses the file's text, without decrypting or checking the key.
 
         Raises:
             LedgerError: CONFIG_INVALID, saying what is wrong.
@@ -136,14 +137,14 @@ class StoredKey:
 
 @dataclass(frozen=True, slots=True)
 class Seal:
-    """A private key behind a passphrase."""
+    """A private key encrypted by a passphrase."""
 
     salt: bytes
     cost: SealCost
     box: bytes
 
     def fields(self) -> dict[str, str | int]:
-        """Its fields of the file."""
+        """Returns the seal's fields in the file."""
         return {
             "salt": self.salt.hex(),
             "operations": self.cost.operations,
@@ -154,7 +155,7 @@ class Seal:
 
 def _read_seal(content: dict[str, Any]) -> Seal:
     cost = SealCost(content["operations"], content["memory"])
-    # A range looks for anything but an int one by one, for minutes.
+    # Testing a non-int against a range compares it with every element, for minutes.
     if type(cost.operations) is not int or type(cost.memory) is not int:
         raise TypeError("what its seal costs is not told in whole numbers")
     salt = bytes.fromhex(content["salt"])

@@ -1,8 +1,8 @@
-"""A key's own signature under the name of who has it from now on.
+"""Proof of possession: a key signs the name of its new owner.
 
-No two members may have one key among those of their admins, witnesses and logs. So whoever
-registers one has it sign: or else a member could register the key that another one is about to
-bring, and have that one refused.
+No key may occur twice among the members' admin, witness and log keys. So a key must sign when it is
+registered. Otherwise a member could register the key that another is about to register, and so have
+the other's operation refused.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from twinledger.ledger.keys import MessageSigner
 
 
 class KeyProof(NamedTuple):
-    """What shows that a key is its owner's.
+    """The proof that a key belongs to its owner.
 
     Attributes:
         owner: An admin, ``member/name``, or a node's id.
         public_key: The key, 32 bytes.
-        signature: Its own, 64 bytes.
+        signature: The key's signature of the owner's name, 64 bytes.
     """
 
     owner: str
@@ -40,7 +40,7 @@ class KeyProof(NamedTuple):
 
 
 def prove_key(key: MessageSigner, owner: str) -> bytes:
-    """Signs, with a key that is registered, the name of its owner (see `KeyProof`)."""
+    """Signs the owner's name with a key that is being registered (see `KeyProof`)."""
     return key.sign(_message(owner))
 
 

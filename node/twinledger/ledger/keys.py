@@ -22,7 +22,7 @@ SIGNATURE_SIZE = 64
 
 
 class MessageSigner(Protocol):
-    """Whatever signs with Ed25519: a key in memory, or one that never leaves its device."""
+    """An Ed25519 signer: a key in memory, or one that never leaves its device."""
 
     @property
     def public_key(self) -> bytes:
@@ -47,7 +47,7 @@ class SigningKey:
 
     @classmethod
     def load(cls, seed: bytes) -> SigningKey:
-        """The key of a 32-byte seed, or BAD_KEY."""
+        """Returns the key of a 32-byte seed, or raises BAD_KEY."""
         if len(seed) != SEED_SIZE:
             raise LedgerError(Code.BAD_KEY, f"a private key has {SEED_SIZE} bytes")
         return cls(nacl.signing.SigningKey(bytes(seed)))
@@ -87,7 +87,7 @@ def verify(public_key: bytes, message: bytes, signature: bytes) -> None:
 
 
 def check_public_key(public_key: bytes) -> None:
-    """Refuses, with BAD_KEY, a public key that no signature could ever be checked with."""
+    """Raises BAD_KEY for a public key under which no signature could ever be valid."""
     if len(public_key) != PUBLIC_KEY_SIZE:
         raise LedgerError(Code.BAD_KEY, f"a public key has {PUBLIC_KEY_SIZE} bytes")
     if not nacl.bindings.crypto_core_ed25519_is_valid_point(public_key):

@@ -8,21 +8,21 @@ from typing import Final
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What a transaction, a value, a twin and a block may not exceed.
+    """The limits on a transaction, a value, a twin and a block.
 
-    Execution depends on them, so every node of a chain must hold the same ones.
+    Execution depends on them, so every node of a chain must have the same ones.
     """
 
     max_lifetime_us: int = 3_600_000_000
     """How far after block time a transaction's expiry may lie; also how long ids are remembered."""
     max_transaction_bytes: int = 262_144
-    """A serialized SignedTransaction."""
+    """Bytes of a serialized SignedTransaction."""
     max_operations: int = 1_000
     """Operations in one transaction."""
     max_authors: int = 8
     """Authors of one transaction."""
     max_value_depth: int = 8
-    """Lists and maps inside one another; a plain value has depth 0."""
+    """Nesting depth of lists and maps; a plain value has depth 0."""
     max_path_depth: int = 8
     """Segments of a property path."""
     max_properties: int = 4_096
@@ -34,7 +34,7 @@ class Limits:
     max_requests_per_s: int = 20_000
     """Calls, and transactions in them, of one identity at one node."""
     max_block_bytes: int = 1_048_576
-    """The transactions of one block, together."""
+    """Bytes of all transactions of one block."""
     max_block_transactions: int = 2_000
     """Transactions in one block."""
     max_block_work: int = 400_000
@@ -45,15 +45,14 @@ class Limits:
 
 DEFAULT_LIMITS = Limits()
 
-# The widest a consortium may choose. At either end, whatever the others are, members can still pass
-# the vote that takes a choice back (``test_taking_back``). So a transaction that is signed for five
-# minutes is in time although its signer's clock and the leader's are some minutes apart; it may
-# hold the largest join file there is; and an identity may call as often as one command does.
-#
-# Value depth leaves room for the maps a value is stored in (canonical nesting ends at 16) and keeps
-# wire messages well above protobuf's depth of 100. A transaction and a block each travel in one
-# message, which nodes take in and parse in one piece. Every update reads the policy of its twin,
-# however large, and has the same work all the same.
+# The ranges from which a consortium may choose. With any combination, members can still pass the
+# vote that reverts a choice (``test_taking_back``): a transaction signed for five minutes is in
+# time even if its signer's clock and the leader's are some minutes apart, it can hold the largest
+# join file, and an identity may call as often as one command does. Value depth leaves room for the
+# maps in which a value is stored (canonical nesting ends at 16) and keeps wire messages well within
+# protobuf's depth of 100. A transaction and a block each travel in one message, which nodes receive
+# and parse in one piece. Every update reads the whole policy of its twin, yet counts as the same
+# work however large that is.
 RANGES: dict[str, tuple[int, int]] = {
     "max_lifetime_us": (600_000_000, 7 * 86_400_000_000),
     "max_transaction_bytes": (32_768, 1_048_576),
@@ -72,11 +71,11 @@ RANGES: dict[str, tuple[int, int]] = {
 }
 
 MOST_PATH_DEPTH: Final = RANGES["max_path_depth"][1]
-"""What is to go may have any path that was ever allowed: lowering a limit must not keep it."""
+"""The depth allowed in deletions: lowering the limit must not make a deeper path undeletable."""
 
 
 def limits_fault(limits: Limits) -> str:
-    """Why limits, each within its range, do not go together; empty when they do."""
+    """Returns why limits that are each in range are inconsistent; empty if they are consistent."""
     if limits.max_transaction_bytes > limits.max_block_bytes:
         return "max_transaction_bytes does not fit max_block_bytes"
     return ""

@@ -1,4 +1,4 @@
-"""Names: of twins, members, identities, paths and relationships, and what each may look like.
+"""The names of twins, members, identities, paths and relationships, and their grammars.
 
 All grammars are ASCII: Unicode tables differ between Python versions, and a name that one node
 accepts and another refuses would fork the state.
@@ -28,17 +28,17 @@ _PATH = re.compile(rf"{_SEGMENT}(?:/{_SEGMENT})*")
 _RELATIONSHIP = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,63}")
 
 _LABEL = r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?"
-"""A part of a host's name (RFC 1123, section 2.1). Over others some resolvers raise."""
+"""A label of a host name (RFC 1123, section 2.1). Some resolvers raise on anything else."""
 _ADDRESS = re.compile(rf"({_LABEL}(?:\.{_LABEL})*|\[[0-9A-Fa-f:.]{{2,45}}\]):([1-9][0-9]{{0,4}})")
 _MAX_HOST = 253
 _MAX_PORT = 65_535
 
-_SHOWN = 40
+_EXCERPT_LENGTH = 40
 _PLAIN = frozenset(range(0x20, 0x7F)) - frozenset(b"'\\")
 
 
 class Section(StrEnum):
-    """The two sides of a twin."""
+    """A twin's groups of properties."""
 
     REPORTED = "reported"
     DESIRED = "desired"
@@ -47,14 +47,14 @@ class Section(StrEnum):
 def twin_id(text: str) -> TwinId:
     """Checks a twin's id, or raises BAD_TWIN_ID."""
     if not _TWIN_ID.fullmatch(text):
-        raise LedgerError(Code.BAD_TWIN_ID, shown(text))
+        raise LedgerError(Code.BAD_TWIN_ID, excerpt(text))
     return TwinId(text)
 
 
 def model(text: str) -> str:
     """Checks a twin's model, or raises BAD_MODEL."""
     if not _MODEL.fullmatch(text):
-        raise LedgerError(Code.BAD_MODEL, shown(text))
+        raise LedgerError(Code.BAD_MODEL, excerpt(text))
     return text
 
 
@@ -64,9 +64,9 @@ def is_name(text: str) -> bool:
 
 
 def is_node_of(node_id: str, member: str) -> bool:
-    """Whether a node's id is the name of this member, ``-``, and a suffix without ``-``.
+    """Returns whether a node's id is this member's name, ``-``, and a suffix without ``-``.
 
-    So every id has one member that may use it, and nobody can take one that another needs.
+    So only one member may use an id, and no member can occupy an id that another needs.
     """
     return owner_of(node_id) == member and not node_id.endswith("-")
 
@@ -79,14 +79,14 @@ def owner_of(node_id: str) -> str:
 def member(text: str) -> MemberName:
     """Checks a member's name, or raises BAD_MEMBER."""
     if not is_name(text):
-        raise LedgerError(Code.BAD_MEMBER, shown(text))
+        raise LedgerError(Code.BAD_MEMBER, excerpt(text))
     return MemberName(text)
 
 
 def identity(text: str) -> IdentityName:
     """Checks an identity's full name, or raises BAD_IDENTITY."""
     if not _IDENTITY.fullmatch(text):
-        raise LedgerError(Code.BAD_IDENTITY, shown(text))
+        raise LedgerError(Code.BAD_IDENTITY, excerpt(text))
     return IdentityName(text)
 
 
@@ -98,16 +98,16 @@ def member_of(identity_name: IdentityName) -> MemberName:
 def path(text: str, max_depth: int) -> PropertyPath:
     """Checks a property path, or raises BAD_PATH or PATH_TOO_DEEP."""
     if not _PATH.fullmatch(text):
-        raise LedgerError(Code.BAD_PATH, shown(text))
+        raise LedgerError(Code.BAD_PATH, excerpt(text))
     if text.count("/") >= max_depth:
-        raise LedgerError(Code.PATH_TOO_DEEP, f"{shown(text)}, at most {max_depth} segments")
+        raise LedgerError(Code.PATH_TOO_DEEP, f"{excerpt(text)}, at most {max_depth} segments")
     return PropertyPath(text)
 
 
 def relationship(text: str) -> RelationshipName:
     """Checks a relationship's name, or raises BAD_RELATIONSHIP."""
     if not _RELATIONSHIP.fullmatch(text):
-        raise LedgerError(Code.BAD_RELATIONSHIP, shown(text))
+        raise LedgerError(Code.BAD_RELATIONSHIP, excerpt(text))
     return RelationshipName(text)
 
 
@@ -118,16 +118,16 @@ def is_address(text: str) -> bool:
 
 
 def quoted(text: str | bytes) -> str:
-    """A foreign text or key, whole and in quotes: different ones never look alike."""
+    """Returns an untrusted text or key, escaped and in quotes. Different ones never look alike."""
     return f"'{escaped(text)}'"
 
 
 def escaped(text: str | bytes) -> str:
-    """A foreign text or key in printable ASCII, whole: different ones give different results."""
+    """Returns an untrusted text or key in printable ASCII. Different ones never look alike."""
     raw = text.encode("utf-8", "surrogatepass") if isinstance(text, str) else text
     return "".join([chr(byte) if byte in _PLAIN else f"\\x{byte:02x}" for byte in raw])
 
 
-def shown(text: str) -> str:
-    """A foreign text as an error may show it: ASCII, quoted, cut short. Not for what is proven."""
-    return ascii(text if len(text) <= _SHOWN else text[:_SHOWN] + "...")
+def excerpt(text: str) -> str:
+    """Returns an untrusted text for an error: ASCII, quoted, shortened. Not for proven content."""
+    return ascii(text if len(text) <= _EXCERPT_LENGTH else text[:_EXCERPT_LENGTH] + "...")

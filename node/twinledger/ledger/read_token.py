@@ -1,7 +1,7 @@
-"""The token by which a client's call says who makes it; ``docs/formats``, "Read token".
+"""The token that authenticates a client's call; ``docs/formats``, "Read token".
 
-A token opens calls of one method at one node of one chain for at most a minute, so whoever gets
-hold of one can repeat a read for that long, and do nothing else with it.
+A token is valid for one method at one node of one chain, for at most a minute. A thief can repeat a
+read for that long, and do nothing else with it.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ METADATA_KEY: Final = "twinledger-read-token-bin"
 LIFETIME_US: Final = 60_000_000
 """The longest a token may live."""
 CLOCK_SKEW_US: Final = 10_000_000
-"""How far the maker's clock may be ahead of the node's."""
+"""How far the caller's clock may be ahead of the node's."""
 TOKEN_BYTES_MAX: Final = 1024
 BOOTSTRAP_METHOD: Final = "/twinledger.v1.ConsortiumService/GetConsortium"
-"""The call by which a client learns the chain's id: the one whose token need not name it."""
+"""The call by which a client learns the chain's id. Only its token may omit that id."""
 
 TILES_METHOD: Final = "/tiles"
-"""What a token names that is shown for the history tree over HTTP."""
+"""The method name in tokens for reading the history tree over HTTP."""
 
 
 class Signs(Protocol):
-    """Whatever signs: a key in memory, or one that never leaves its device."""
+    """A signer: a key in memory, or one that never leaves its device."""
 
     def sign(self, message: bytes) -> bytes:
         """The 64-byte signature of a message."""
@@ -40,17 +40,17 @@ class Signs(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ReadToken:
-    """A token as it was received; nothing of it has been checked.
+    """A token as it was received; nothing in it has been checked.
 
     Attributes:
         body: The bytes that were signed.
         signature: The signature over them.
-        chain_id: The chain it is for; empty when the maker does not know it yet.
+        chain_id: The chain it is for; empty when the caller does not know it yet.
         node: The node it is for.
         method: The method it is for.
-        identity: Who says that it made it.
-        issued_at_us: When it was made.
-        expires_at_us: Until when it holds.
+        identity: The identity that claims to have made it.
+        issued_at_us: The time at which it was made.
+        expires_at_us: The end of its validity.
     """
 
     body: bytes
@@ -85,9 +85,9 @@ class ReadToken:
         )
 
     def check(self, chain_id: bytes, node_names: Collection[str], method: str) -> None:
-        """Refuses, with TOKEN_REFUSED, a token that was made for something else.
+        """Raises TOKEN_REFUSED if the token was made for another chain, node or method.
 
-        What it should have said is not told: the caller is nobody yet.
+        The error does not reveal the expected value, because the caller is not authenticated yet.
         """
         if self.chain_id != chain_id and (self.chain_id or method != BOOTSTRAP_METHOD):
             raise LedgerError(Code.TOKEN_REFUSED, "it is for another chain")
@@ -97,9 +97,9 @@ class ReadToken:
             raise LedgerError(Code.TOKEN_REFUSED, "it is for another method")
 
     def check_time(self, now_us: int, source: Callable[[], str]) -> None:
-        """Refuses, with TOKEN_EXPIRED, what holds no more, not yet, or for too long.
+        """Raises TOKEN_EXPIRED if the token has expired, is not valid yet, or lives too long.
 
-        `source` says in words by which clock.
+        `source` returns a description of the clock that `now_us` came from, for the error.
         """
         if self.expires_at_us - self.issued_at_us > LIFETIME_US:
             raise LedgerError(Code.TOKEN_EXPIRED, "it lives longer than a minute")
@@ -113,7 +113,7 @@ class ReadToken:
             raise LedgerError(Code.TOKEN_EXPIRED, f"it expired {since_s:.0f} s ago by {source()}")
 
     def check_signature(self, public_key: bytes) -> None:
-        """Refuses, with TOKEN_REFUSED, what this key has not signed."""
+        """Raises TOKEN_REFUSED unless this key signed the token."""
         try:
             keys.verify(public_key, domains.READ_TOKEN + self.body, self.signature)
         except LedgerError:
@@ -123,15 +123,15 @@ class ReadToken:
 def make_token(
     signer: Signs, identity: str, chain_id: bytes, node: str, method: str, now_us: int
 ) -> bytes:
-    """A token that lives for a minute.
+    """Returns a token that is valid for a minute.
 
     Args:
         signer: The identity's key.
-        identity: Who calls, member/name.
+        identity: The caller, member/name.
         chain_id: The chain, 32 bytes; or empty, for `BOOTSTRAP_METHOD`.
         node: The node's id, or the client address that the ledger has for it.
         method: The full method name, as gRPC sends it.
-        now_us: The clock.
+        now_us: The current time.
 
     Returns:
         The bytes that go into the call's metadata, under `METADATA_KEY`.

@@ -1,7 +1,7 @@
-"""Receipts: what became of a transaction in its block. They are leaves of the receipts tree.
+"""Receipts: the outcomes of a block's transactions. They are leaves of the receipts tree.
 
-Every implementation must come to the same receipts, so they do not say which check failed. That
-stands in a `Refusal` beside them, which no hash covers: it is what one node found.
+Every implementation must produce the same receipts, so they do not say which check failed. That is
+in a `Refusal` beside them, which no hash covers: it is one node's own finding.
 """
 
 from __future__ import annotations
@@ -17,22 +17,22 @@ from twinledger.ledger.errors import Code, LedgerError
 
 FORMAT = 1
 NO_OPERATION = -1
-"""Stands in a refusal when no operation failed."""
+"""The stored operation number of a refusal in which no operation failed."""
 
 
 class Outcome(StrEnum):
-    """What became of a transaction in one block."""
+    """The outcome of a transaction in one block."""
 
     COMMITTED = "COMMITTED"
     """It took effect."""
     REJECTED = "REJECTED"
-    """One of its operations failed: it had no effect, and never will, for its id is used up."""
+    """One of its operations failed. It had no effect and never will, because its id is used up."""
     NOT_CONSUMED = "NOT_CONSUMED"
     """This copy does not count: the id is free, and the transaction may take effect elsewhere."""
 
 
 class EventKind(StrEnum):
-    """What an operation did."""
+    """The kinds of effect that operations have."""
 
     TWIN_CREATED = "TWIN_CREATED"
     TWIN_UPDATED = "TWIN_UPDATED"
@@ -59,9 +59,9 @@ class Event:
     """One effect of a transaction.
 
     Attributes:
-        kind: What happened.
-        subject: The twin, identity, proposal (its number), node or witness it happened to.
-        version: The twin's version after it; 0 for anything else.
+        kind: The kind of effect.
+        subject: The twin, identity, proposal (its number), node or witness that was affected.
+        version: The twin's new version; 0 for any other subject.
     """
 
     kind: EventKind
@@ -71,12 +71,12 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Receipt:
-    """What became of a transaction.
+    """The outcome of a transaction, with its events.
 
     Attributes:
-        transaction_id: Its id; empty when it is NOT_CONSUMED, so that nobody takes that for the
-            outcome of the transaction.
-        outcome: What became of it.
+        transaction_id: Its id; empty when it is NOT_CONSUMED, so that nobody mistakes that for the
+            final outcome of the transaction.
+        outcome: Its outcome in this block.
         events: One for each operation when COMMITTED, else none.
     """
 
@@ -109,9 +109,9 @@ class Receipt:
         fields = decode(raw)
         if _kinds(fields) != [int, bytes, str, list]:
             raise LedgerError(Code.MALFORMED, "it is no receipt")
-        found, transaction_id, outcome, events = cast("list[Any]", fields)
-        if found != FORMAT:
-            raise LedgerError(Code.MALFORMED, f"receipt format {found} is unknown")
+        version, transaction_id, outcome, events = cast("list[Any]", fields)
+        if version != FORMAT:
+            raise LedgerError(Code.MALFORMED, f"receipt format {version} is unknown")
         if outcome not in _OUTCOMES:
             raise LedgerError(Code.MALFORMED, "a receipt has an unknown outcome")
         events = tuple([_decode_event(event) for event in events])
@@ -119,19 +119,19 @@ class Receipt:
 
 
 NOT_CONSUMED: Final = Receipt(b"", Outcome.NOT_CONSUMED, ())
-"""The receipt of whatever did not count."""
+"""The receipt of every transaction that did not use up its id."""
 
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a transaction of a block had no effect, as one node found.
+    """The reason why a transaction of a block had no effect, according to one node.
 
-    There is none for those that the block had no room for.
+    Transactions that the block had no room for have none.
 
     Attributes:
         index: The transaction's position in the block.
         code: The code of the error.
-        failed_operation: The operation that failed, from 0; None when none was to blame.
+        failed_operation: The operation that failed, from 0; None if no operation failed.
     """
 
     index: int
@@ -169,7 +169,7 @@ def _decode_refusal(item: CanonicalValue) -> Refusal:
     if _kinds(item) != [int, str, int]:
         raise LedgerError(Code.MALFORMED, "it is no refusal")
     index, code, failed = cast("list[Any]", item)
-    # It may come with a snapshot, from another node, and no hash says that it is right.
+    # It may come from another node's snapshot, and no hash vouches for it.
     possible = index in _POSITIONS and (failed == NO_OPERATION or failed in _POSITIONS)
     if not possible or not _CODE.fullmatch(code):
         raise LedgerError(Code.MALFORMED, "a refusal names a position or a code that cannot be")
@@ -186,7 +186,7 @@ def _decode_event(event: CanonicalValue) -> Event:
 
 
 def _kinds(value: CanonicalValue) -> list[type]:
-    """The exact types of a list's items: unlike patterns, they tell True from 1."""
+    """Returns the exact types of a list's items. Unlike patterns, they distinguish True from 1."""
     return [type(item) for item in value] if isinstance(value, list) else []
 
 

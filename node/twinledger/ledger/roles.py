@@ -6,7 +6,7 @@ from enum import IntEnum
 
 
 class Role(IntEnum):
-    """What an identity may do; the numbers stand on the wire and in the state."""
+    """The role of an identity. The numbers are used on the wire and in the state."""
 
     ADMIN = 1
     OPERATOR = 2

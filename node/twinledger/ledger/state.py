@@ -1,4 +1,4 @@
-"""What the layers above see of the agreed state: a sorted map of byte keys to canonical values."""
+"""The interfaces to the agreed state: a sorted map of byte keys to canonical values."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ class StateView(Protocol):
 
 
 class SortedState(StateView, Protocol):
-    """Reads ranges too. Execution never does: nobody knows beforehand how long they are."""
+    """Also reads ranges. Execution never does, because their length is not known beforehand."""
 
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Every key that begins with the prefix, with its value, keys ascending by bytes."""
+        """Yields every key that begins with the prefix, with its value, ascending by bytes."""
         ...
 
 
 class CountedState(StateView, Protocol):
-    """Also reads what is counted beside the state, in no tree (``twins.tallies``)."""
+    """Also reads the counts that are kept beside the state, in no tree (``twins.tallies``)."""
 
     def tally(self, key: bytes) -> int:
-        """How many things are counted at a key."""
+        """Returns the count at a key."""
         ...
 
 
@@ -47,31 +47,32 @@ class StateDraft(CountedState, Protocol):
         ...
 
     def count(self, key: bytes, by: int) -> int:
-        """Adds to the tally at a key; the sum."""
+        """Adds to the count at a key and returns the sum."""
         ...
 
 
 def decode_leaf(raw: bytes) -> CanonicalValue:
-    """Decodes what execution once wrote.
+    """Decodes a leaf that execution wrote.
 
     Raises:
-        LedgerError: DATA_DAMAGED: unlike foreign bytes, these can only be wrong by damage.
+        LedgerError: DATA_DAMAGED: unlike untrusted input, these bytes can only be wrong by
+            corruption.
     """
     return _undamaged(decode, raw)
 
 
 def split_leaf(form: MapForm, raw: bytes) -> list[Any]:
-    """The values of a map that execution once wrote in this form, or DATA_DAMAGED."""
+    """Returns the values of a map that execution wrote in this form, or raises DATA_DAMAGED."""
     return _undamaged(form.split, raw)
 
 
-def take_out_of_leaf(form: MapForm, raw: bytes, place: int) -> tuple[Any, bytes]:
-    """One value of such a map, and the map without it, or DATA_DAMAGED."""
-    return _undamaged(form.take_out, raw, place)
+def take_out_of_leaf(form: MapForm, raw: bytes, position: int) -> tuple[Any, bytes]:
+    """Returns one value of such a map and the map without it, or raises DATA_DAMAGED."""
+    return _undamaged(form.take_out, raw, position)
 
 
 def last_of_leaf(form: MapForm, raw: bytes) -> bytes:
-    """The encoding of the last value of such a map, unread, or DATA_DAMAGED."""
+    """Returns the encoded last value of such a map, or raises DATA_DAMAGED."""
     return _undamaged(form.last, raw)
 
 

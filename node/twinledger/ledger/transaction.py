@@ -24,7 +24,7 @@ SALT_SIZE = 16
 
 @dataclass(frozen=True, slots=True)
 class Author:
-    """One who signs, as the body names them."""
+    """A signing identity, as the transaction's body names it."""
 
     identity: IdentityName
     public_key: bytes
@@ -45,7 +45,7 @@ def transaction_id(body: bytes) -> TransactionId:
 
 
 def id_of(raw: bytes) -> TransactionId | None:
-    """The id of a serialized SignedTransaction; None of bytes that are none."""
+    """Returns the id of a serialized SignedTransaction, or None if the bytes are malformed."""
     try:
         return transaction_id(read_message(transaction_pb2.SignedTransaction, raw).body)
     except LedgerError:
@@ -59,12 +59,12 @@ def sign(
     expires_at_us: int,
     salt: bytes,
 ) -> bytes:
-    """Builds and signs a transaction; the caller keeps the bytes and sends them as they are.
+    """Builds and signs a transaction; the caller keeps the bytes and sends them unchanged.
 
     Args:
         chain_id: The chain it is meant for, 32 bytes.
-        signers: Who signs, in order; the first one's member owns what is created.
-        operations: What to do, in order.
+        signers: The authors, in order; the first one's member owns any twin that is created.
+        operations: The operations, in order.
         expires_at_us: The last block time at which it may be executed.
         salt: 16 random bytes, never used twice.
 
@@ -88,7 +88,7 @@ def build_body(
     expires_at_us: int,
     salt: bytes,
 ) -> bytes:
-    """Builds the bytes that every author signs; authors at different places exchange these."""
+    """Builds the bytes that every author signs; authors on different machines exchange these."""
     return transaction_pb2.TransactionBody(
         chain_id=chain_id,
         authors=[
@@ -102,17 +102,17 @@ def build_body(
 
 
 def signature(body: bytes, key: keys.MessageSigner) -> bytes:
-    """One author's signature of a body."""
+    """Returns one author's signature of a body."""
     return key.sign(domains.SIGN_TRANSACTION + body)
 
 
 def assemble(body: bytes, signatures: Sequence[bytes]) -> bytes:
-    """A serialized SignedTransaction of a body and its authors' signatures, in their order."""
+    """Returns the serialized SignedTransaction of a body and its authors' signatures, in order."""
     return transaction_pb2.SignedTransaction(body=body, signatures=signatures).SerializeToString()
 
 
 def operation_messages(body: bytes) -> Sequence[operation_pb2.Operation]:
-    """The operations of a body as they were signed, for showing them to a reader.
+    """Returns the operations of a body as they were signed, for display.
 
     Raises:
         LedgerError: MALFORMED.
@@ -121,7 +121,7 @@ def operation_messages(body: bytes) -> Sequence[operation_pb2.Operation]:
 
 
 def author_names(raw: bytes) -> tuple[IdentityName, ...]:
-    """Who signed a serialized SignedTransaction that was once read, as it says.
+    """Returns the authors named in a serialized SignedTransaction, without verifying them.
 
     Raises:
         LedgerError: MALFORMED.

@@ -15,7 +15,7 @@ MAX_KEY_BYTES = 128
 
 
 def from_wire(value: value_pb2.Value, limits: Limits) -> CanonicalValue:
-    """Reads a wire value.
+    """Converts a wire value to a canonical value.
 
     Raises:
         LedgerError: BAD_VALUE, NOT_FINITE or VALUE_TOO_DEEP.
@@ -81,10 +81,10 @@ _READERS: dict[str, Callable[[value_pb2.Value, int], CanonicalValue]] = {
 
 
 def to_wire(value: CanonicalValue) -> value_pb2.Value:
-    """Writes a canonical value for the wire.
+    """Converts a canonical value to a wire value.
 
     Raises:
-        LedgerError: BAD_VALUE for what the wire cannot carry: a foreign type, an int beyond 64
+        LedgerError: BAD_VALUE if the wire cannot carry it: an unsupported type, an int beyond 64
             bits, a lone surrogate.
     """
     try:

@@ -1,7 +1,7 @@
-"""Reads the protobuf messages that are signed or stand in a block, in the one form that they have.
+"""Strict parsing of the protobuf messages that are signed or included in a block.
 
-Parsers accept many encodings of one message, and not all parsers the same ones. So a message counts
-only when its bytes are exactly those that serializing it gives: ``docs/formats``, "Messages".
+Parsers accept many encodings of one message, and not all parsers accept the same ones. So a message
+is valid only if serializing it gives exactly its bytes: ``docs/formats``, "Messages".
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ M = TypeVar("M", bound=Message)
 
 
 def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
-    """Returns the message whose only encoding these bytes are.
+    """Parses a message, and checks that the bytes are its canonical encoding.
 
     Args:
         kind: The message's class.
         raw: Its bytes.
-        newer: Whether there may be fields that this version does not know: in what the ledger has
-            accepted already, for whoever reads it with an older program.
+        newer: Whether to allow unknown fields, so that an older program can read messages that the
+            ledger has already accepted.
 
     Raises:
         LedgerError: UNKNOWN_FIELD, or MALFORMED for anything else that is wrong.

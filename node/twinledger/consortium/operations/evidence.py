@@ -1,12 +1,12 @@
-"""Disqualifying a witness key that is convicted of signing two histories.
+"""The operation that disqualifies a witness key for signing two histories.
 
-A node that finds evidence only keeps it. What takes a key out of the witness set is a transaction
-that carries the evidence and that every node checks in execution: from the next block on the key
-counts no more. It is the key that goes, not the member: its seat stays, the quorum with it, and by
-its own admin it may register another key (`nodes.update_node`).
+A node that finds evidence only stores it. A key leaves the witness set through a transaction that
+carries the evidence, which every node checks in execution; from the next block on the key no longer
+counts. The member stays, the quorum does not change, and the member's admin may register another
+key (`nodes.update_node`).
 
-Who changes its key before anybody submits the evidence has not escaped: what the old key signed
-convicts the new one, unless both signed one history.
+Changing the key before the evidence is submitted is no escape: a head that the old key signed
+convicts the new one, unless both signed the same history.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from twinledger.v1 import governance_pb2
 
 @dataclass(frozen=True, slots=True)
 class SubmitEvidence:
-    """Convicts a witness key; the evidence is read in execution."""
+    """Convicts a witness key; the evidence is parsed in execution."""
 
     evidence: bytes
 
@@ -42,16 +42,15 @@ class SubmitEvidence:
 def _read_submit_evidence(
     message: governance_pb2.SubmitEvidence, _limits: Limits
 ) -> SubmitEvidence:
-    """Raises EVIDENCE_INVALID."""
     if not 1 <= len(message.evidence) <= EVIDENCE_BYTES_MAX:
         raise LedgerError(Code.EVIDENCE_INVALID, f"it has 1 to {EVIDENCE_BYTES_MAX} bytes")
     return SubmitEvidence(message.evidence)
 
 
 def submit_evidence(state: StateDraft, operation: SubmitEvidence, context: Context) -> Event:
-    """Takes a witness key that signed two histories out of the witness set.
+    """Removes a witness key that signed two histories from the witness set.
 
-    A head of the key that it took over from counts as one of its own.
+    A head signed by its predecessor counts as one of its own.
 
     Raises:
         LedgerError: ACCESS_DENIED, EVIDENCE_INVALID, WITNESS_UNKNOWN, WITNESS_DISQUALIFIED;
@@ -85,7 +84,7 @@ def _decode(raw: bytes) -> Evidence:
 
 
 def _witness_of(consortium: Consortium, evidence: Evidence) -> tuple[Member, Node]:
-    """The seat of the key that is accused, under the name that it has there."""
+    """Returns the member and node of the accused key, after checking the name in the evidence."""
     for member in consortium.members:
         for node in member.nodes:
             if node.cosigns and node.witness_key == evidence.public_key:

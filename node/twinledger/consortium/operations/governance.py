@@ -1,8 +1,8 @@
-"""Proposing, voting and withdrawing; and what a proposal does when it passes.
+"""Operations on proposals: propose, vote and withdraw, and the effect of a proposal that passes.
 
-One member, one vote. A proposal passes in the block of the vote that makes the approvals more than
-the share that the rules ask for, and takes effect there; it is rejected in the block of the vote
-after which it could not pass any more.
+Each member has one vote. A proposal passes, and takes effect, with the vote that raises the
+approvals above the share that the rules require. It is rejected with the vote after which it can no
+longer pass.
 """
 
 from __future__ import annotations
@@ -59,14 +59,13 @@ _EVENTS = {
 
 @dataclass(frozen=True, slots=True)
 class Propose:
-    """Proposes a change on a ground, and approves it."""
+    """Proposes a change and approves it. `ground` is the hash of the state it was planned on."""
 
     ground: bytes
     change: Change
 
 
 def _read_propose(message: governance_pb2.Propose, _limits: Limits) -> Propose:
-    """Raises BAD_PROPOSAL."""
     kind = message.WhichOneof("change")
     if kind is None or len(message.ground) != HASH_SIZE:
         raise _bad_proposal("it needs a change, and a ground of 32 bytes")
@@ -77,8 +76,8 @@ def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
     """Makes a proposal, and votes for it.
 
     Raises:
-        LedgerError: NOT_A_VOTER, GROUND_MOVED, TOO_MANY_CHANGES; what `plan` and the change's
-            effect raise.
+        LedgerError: NOT_A_VOTER, GROUND_MOVED, TOO_MANY_CHANGES, or an error of `plan` or of the
+            change's effect.
     """
     consortium = load_consortium(state)
     author, member = context.voter(consortium)
@@ -101,7 +100,7 @@ def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """Approves or rejects a proposal, naming the plan that is meant."""
+    """Approves or rejects a proposal. `plan` is the hash of the plan that the voter saw."""
 
     proposal: int
     plan: bytes
@@ -109,22 +108,22 @@ class Vote:
 
 
 def _read_vote(message: governance_pb2.Vote, _limits: Limits) -> Vote:
-    """Raises BAD_PROPOSAL."""
     if len(message.plan) != HASH_SIZE:
         raise _bad_proposal("a vote names the plan, 32 bytes")
-    return Vote(_whole(message.proposal), message.plan, message.approve)
+    return Vote(_signed_int(message.proposal), message.plan, message.approve)
 
 
 def vote(state: StateDraft, operation: Vote, context: Context) -> Event:
-    """Votes on a proposal for a member.
+    """Casts a member's vote on a proposal.
 
     Raises:
         LedgerError: NOT_A_VOTER, PROPOSAL_NOT_FOUND, PROPOSAL_CLOSED, PROPOSAL_EXPIRED,
-            PLAN_CHANGED, VOTED_TWICE, GROUND_MOVED; for the deciding vote, what `propose` raises.
+            PLAN_CHANGED, VOTED_TWICE, GROUND_MOVED; for the deciding vote also the errors of
+            `propose`.
     """
     consortium = load_consortium(state)
     _, member = context.voter(consortium)
-    proposal = _open(state, operation.proposal)
+    proposal = _load_open(state, operation.proposal)
     if context.time_us > proposal.expires_at_us:
         raise LedgerError(Code.PROPOSAL_EXPIRED, f"proposal {proposal.number}")
     if operation.plan != proposal.plan:
@@ -139,31 +138,30 @@ def vote(state: StateDraft, operation: Vote, context: Context) -> Event:
 
 @dataclass(frozen=True, slots=True)
 class Withdraw:
-    """Takes a proposal back."""
+    """Withdraws a proposal."""
 
     proposal: int
 
 
 def _read_withdraw(message: governance_pb2.Withdraw, _limits: Limits) -> Withdraw:
-    """Raises BAD_PROPOSAL."""
-    return Withdraw(_whole(message.proposal))
+    return Withdraw(_signed_int(message.proposal))
 
 
 def withdraw(state: StateDraft, operation: Withdraw, context: Context) -> Event:
-    """Takes a proposal back.
+    """Withdraws a proposal.
 
     Raises:
         LedgerError: NOT_A_VOTER, PROPOSAL_NOT_FOUND, PROPOSAL_CLOSED, NOT_THE_PROPOSER.
     """
     _, member = context.voter(load_consortium(state))
-    proposal = _open(state, operation.proposal)
+    proposal = _load_open(state, operation.proposal)
     if proposal.proposing_member != member.name:
         raise LedgerError(Code.NOT_THE_PROPOSER, f"it was {proposal.proposer}")
     _close(state, proposal, Status.WITHDRAWN, context)
     return Event(EventKind.PROPOSAL_WITHDRAWN, str(proposal.number), 0)
 
 
-def _open(state: StateDraft, number: int) -> Proposal:
+def _load_open(state: StateDraft, number: int) -> Proposal:
     proposal = find_proposal(state, number)
     if proposal is None:
         raise LedgerError(Code.PROPOSAL_NOT_FOUND, str(number))
@@ -184,7 +182,7 @@ def _plan(state: StateDraft, proposal: Proposal, context: Context) -> Plan:
 def _decide(
     state: StateDraft, proposal: Proposal, consortium: Consortium, context: Context
 ) -> Status:
-    """Counts the votes; a proposal that passes takes effect, by a plan made only then."""
+    """Counts the votes. A proposal that passes is planned on the current state and applied."""
     percent, members = percent_of(consortium.rules, proposal.change), len(consortium.members)
     against = len(proposal.votes) - proposal.approvals
     if passes(proposal.approvals, members, percent):
@@ -250,7 +248,7 @@ def _values(messages: Iterable[governance_pb2.RuleValue]) -> tuple[tuple[str, in
 
 
 def _read_protocol(message: governance_pb2.ChangeProtocol) -> ChangeProtocol:
-    return ChangeProtocol(message.version, _whole(message.activation_height))
+    return ChangeProtocol(message.version, _signed_int(message.activation_height))
 
 
 _CHANGES: Final[dict[str, Callable[[Any], Change]]] = {
@@ -261,8 +259,8 @@ _CHANGES: Final[dict[str, Callable[[Any], Change]]] = {
 }
 
 
-def _whole(number: int) -> int:
-    """What the state can hold: its ints are signed, the wire's are not."""
+def _signed_int(number: int) -> int:
+    """Checks that an unsigned number from the wire fits the state's signed integers."""
     if number > INT_MAX:
         raise _bad_proposal(f"{number} is too large a number")
     return number

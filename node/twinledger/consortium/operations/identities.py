@@ -52,7 +52,7 @@ class AdmitIdentity:
     valid_from_us: int = 0
     valid_until_us: int = 0
     endorsement: KeyEndorsement | None = None
-    """Of an admin's key."""
+    """The endorsement of the key; only for an admin."""
     key_proof: bytes = b""
 
 
@@ -76,8 +76,8 @@ def _read_admit(message: operation_pb2.AdmitIdentity, _limits: Limits) -> AdmitI
 def admit(state: StateDraft, operation: AdmitIdentity, context: Context) -> Event:
     """Admits an identity.
 
-    Another admin has to be endorsed by one that is there: those who know only that one can then
-    believe what the new one endorses.
+    A new admin must be endorsed by an existing one, so that verifiers who know only the existing
+    admin can trust the new one's endorsements.
 
     Raises:
         LedgerError: ACCESS_DENIED, IDENTITY_EXISTS; for an admin also TOO_MANY_CHANGES, KEY_USED,
@@ -119,10 +119,10 @@ def _read_revoke(message: operation_pb2.RevokeIdentity, _limits: Limits) -> Revo
 
 
 def revoke(state: StateDraft, operation: RevokeIdentity, context: Context) -> Event:
-    """Revokes an identity for ever, and an admin's key with it.
+    """Revokes an identity permanently, and an admin's key with it.
 
-    It is no change that is counted (``own_changes``): whoever is revoked was admitted before, and a
-    thief who used up the day can be stopped.
+    It does not count against the member's daily changes (``own_changes``): every revocation needs
+    an earlier admission, and a thief who used up the day's changes can still be stopped.
 
     Raises:
         LedgerError: ACCESS_DENIED, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or LAST_ADMIN.
@@ -135,11 +135,11 @@ def revoke(state: StateDraft, operation: RevokeIdentity, context: Context) -> Ev
         raise LedgerError(Code.IDENTITY_REVOKED, operation.identity)
     if record.role is Role.ADMIN:
         consortium, member = _member_of(state, record)
-        left = tuple(admin for admin in member.admins if admin.name != record.name)
-        if not left:
+        remaining = tuple(admin for admin in member.admins if admin.name != record.name)
+        if not remaining:
             raise LedgerError(Code.LAST_ADMIN, record.identity)
         bury_keys(state, [record.public_key], context.height)
-        store(state, consortium, consortium.with_member(replace(member, admins=left)))
+        store(state, consortium, consortium.with_member(replace(member, admins=remaining)))
     state.put(record.key, replace(record, revoked=True).encode())
     return Event(EventKind.IDENTITY_REVOKED, record.identity, 0)
 
@@ -151,7 +151,7 @@ class RotateKey:
     identity: IdentityName
     public_key: bytes
     endorsement: KeyEndorsement | None = None
-    """Of an admin's new key."""
+    """The endorsement of the new key; only for an admin."""
     key_proof: bytes = b""
 
 
@@ -163,9 +163,10 @@ def _read_rotate(message: operation_pb2.RotateKey, _limits: Limits) -> RotateKey
 
 
 def rotate(state: StateDraft, operation: RotateKey, context: Context) -> Event:
-    """Gives an identity another key; asked for by an admin of its member, or by itself.
+    """Gives an identity another key. The author is an admin of its member, or the identity itself.
 
-    An admin's new key is endorsed like that of a new admin, and its old one is dead for ever.
+    An admin's new key is endorsed like that of a new admin, and its old key can never be used
+    again.
 
     Raises:
         LedgerError: ACCESS_DENIED, IDENTITY_NOT_FOUND, IDENTITY_REVOKED, NO_CHANGE; for an admin
@@ -173,17 +174,17 @@ def rotate(state: StateDraft, operation: RotateKey, context: Context) -> Event:
     """
     if all(author.identity != operation.identity for author in context.authors):
         context.require_admin(names.member_of(operation.identity))
-    before = find_identity(state, operation.identity)
-    if before is None:
+    previous = find_identity(state, operation.identity)
+    if previous is None:
         raise LedgerError(Code.IDENTITY_NOT_FOUND, operation.identity)
-    if before.revoked:
+    if previous.revoked:
         raise LedgerError(Code.IDENTITY_REVOKED, operation.identity)
-    if before.public_key == operation.public_key:
+    if previous.public_key == operation.public_key:
         raise LedgerError(Code.NO_CHANGE, operation.identity)
-    record = replace(before, public_key=operation.public_key)
+    record = replace(previous, public_key=operation.public_key)
     if record.role is Role.ADMIN:
         _put_admin(state, record, operation.endorsement, context)
-        bury_keys(state, [before.public_key], context.height)
+        bury_keys(state, [previous.public_key], context.height)
     state.put(record.key, record.encode())
     return Event(EventKind.KEY_ROTATED, record.identity, 0)
 
@@ -201,7 +202,7 @@ def _key_proof(operation: AdmitIdentity | RotateKey) -> KeyProof:
 
 
 def _member_of(state: StateView, record: IdentityRecord) -> tuple[Consortium, Member]:
-    """The consortium, and in it the member of an identity that is not revoked: it is there."""
+    """Returns the consortium and the identity's member, which exists unless it is revoked."""
     consortium = load_consortium(state)
     (member,) = [member for member in consortium.members if member.name == record.member]
     return consortium, member
@@ -210,7 +211,7 @@ def _member_of(state: StateView, record: IdentityRecord) -> tuple[Consortium, Me
 def _put_admin(
     state: StateDraft, record: IdentityRecord, endorsement: KeyEndorsement | None, context: Context
 ) -> None:
-    """Keeps an admin's new key in the consortium's leaf, and who endorsed it."""
+    """Stores an admin's new key in the consortium's leaf, and its endorsement beside it."""
     consortium, member = _member_of(state, record)
     count_own_change(state, member.name, context.time_us)
     others = tuple(each for each in member.admins if each.name != record.name)

@@ -88,7 +88,7 @@ class Context(NamedTuple):
         return self.authors[0].member
 
     def voter(self, consortium: Consortium) -> tuple[IdentityRecord, Member]:
-        """The first author who speaks for a member, and that member.
+        """Returns the first author who is an admin of a member, and that member.
 
         Raises:
             LedgerError: NOT_A_VOTER.
@@ -100,17 +100,17 @@ class Context(NamedTuple):
         raise LedgerError(Code.NOT_A_VOTER)
 
     def require_admin(self, member: MemberName) -> None:
-        """Refuses, with ACCESS_DENIED, what only an admin of this member may do."""
+        """Raises ACCESS_DENIED unless an author is an admin of this member."""
         if not any(a.role is Role.ADMIN and a.member == member for a in self.authors):
             raise LedgerError(Code.ACCESS_DENIED, f"only an admin of {member} may do this")
 
     def require_any_admin(self) -> None:
-        """Refuses, with ACCESS_DENIED, what only an admin of some member may do."""
+        """Raises ACCESS_DENIED unless an author is an admin of some member."""
         if not any(a.role is Role.ADMIN for a in self.authors):
             raise LedgerError(Code.ACCESS_DENIED, "it takes an admin of a member")
 
     def require_operator(self) -> None:
-        """Refuses, with ACCESS_DENIED, what takes an admin or operator of some member."""
+        """Raises ACCESS_DENIED unless an author is an admin or operator of some member."""
         if not any(a.role in (Role.ADMIN, Role.OPERATOR) for a in self.authors):
             raise LedgerError(Code.ACCESS_DENIED, "it takes an admin or operator of a member")
 

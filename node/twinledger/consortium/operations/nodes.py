@@ -1,4 +1,4 @@
-"""What a member changes about its own node by its admin alone: addresses, keys, the node itself."""
+"""Operations by which a member changes its own node without a vote: addresses, keys, the node."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ from twinledger.v1 import governance_pb2
 
 @dataclass(frozen=True, slots=True)
 class UpdateNode:
-    """Changes the record of a node; what is None stays."""
+    """Changes the record of a node; fields that are None are left unchanged."""
 
     node_id: NodeId
     peer_address: str | None
@@ -52,20 +52,19 @@ class UpdateNode:
     witness_key: bytes | None
     log_key: bytes | None
     add_certificate: tuple[bytes, int] | None
-    """DER, and until when it counts in microseconds since 1970."""
+    """The certificate in DER, and the end of its validity in microseconds since 1970."""
     remove_certificate: bytes | None
     """The SHA-256 of its DER."""
     endorsement: KeyEndorsement | None = None
-    """Of the new witness key."""
+    """The endorsement of the new witness key."""
     witness_key_proof: bytes = b""
     log_key_proof: bytes = b""
 
 
 def _read_update_node(message: governance_pb2.UpdateNode, _limits: Limits) -> UpdateNode:
-    """Raises BAD_NODE or BAD_KEY."""
     for address in (optional(message, "peer_address"), optional(message, "client_address")):
         if address is not None and not names.is_address(address):
-            raise _bad_node(f"{names.shown(address)} is not host:port")
+            raise _bad_node(f"{names.digest(address)} is not host:port")
     for key in (optional(message, "witness_key"), optional(message, "log_key")):
         if key is not None:
             keys.check_public_key(key)
@@ -87,36 +86,36 @@ def _read_update_node(message: governance_pb2.UpdateNode, _limits: Limits) -> Up
 
 
 def update_node(state: StateDraft, operation: UpdateNode, context: Context) -> Event:
-    """Changes a node's record. A key that is changed is dead for ever.
+    """Changes a node's record. A replaced key can never be used again.
 
-    With another witness key a member whose key was disqualified has a voice in certificates again.
+    A member whose witness key was disqualified counts in certificates again with a new one.
 
     Raises:
         LedgerError: NODE_NOT_FOUND, ACCESS_DENIED, NO_CHANGE, KEY_USED, MEMBER_CONFLICT, BAD_KEY,
             BAD_CERTIFICATE, LAST_CERTIFICATE, BAD_ENDORSEMENT.
     """
     consortium = load_consortium(state)
-    member, before = _node_of(consortium, operation.node_id)
+    member, previous = _node_of(consortium, operation.node_id)
     context.require_admin(member.name)
     count_own_change(state, member.name, context.time_us)
     after = replace(
-        before,
-        peer_address=operation.peer_address or before.peer_address,
-        client_address=operation.client_address or before.client_address,
-        witness_key=operation.witness_key or before.witness_key,
-        log_key=operation.log_key or before.log_key,
-        certificates=_certificates(before, operation),
+        previous,
+        peer_address=operation.peer_address or previous.peer_address,
+        client_address=operation.client_address or previous.client_address,
+        witness_key=operation.witness_key or previous.witness_key,
+        log_key=operation.log_key or previous.log_key,
+        certificates=_certificates(previous, operation),
     )
-    if after == before:
-        raise LedgerError(Code.NO_CHANGE, before.node_id)
+    if after == previous:
+        raise LedgerError(Code.NO_CHANGE, previous.node_id)
     check_record(after)
-    check_keys_unused(state, _differing(after, before))
-    if after.witness_key != before.witness_key:
+    check_keys_unused(state, _differing(after, previous))
+    if after.witness_key != previous.witness_key:
         after = replace(after, disqualified=False)
         origin = _origin(context, consortium)
-        after = _succeed(state, after, before, operation.endorsement, member, origin)
+        after = _succeed(state, after, previous, operation.endorsement, member, origin)
     _store_node(state, consortium, member, after)
-    bury_keys(state, _differing(before, after), context.height)
+    bury_keys(state, _differing(previous, after), context.height)
     return Event(EventKind.NODE_UPDATED, after.node_id, 0)
 
 
@@ -130,17 +129,17 @@ def _update_proofs(operation: UpdateNode) -> list[KeyProof]:
 
 @dataclass(frozen=True, slots=True)
 class ReplaceNode:
-    """Puts the node of a join file in the place of another of the same member."""
+    """Replaces a member's node with the node of a join file."""
 
     node_id: NodeId
     join_file: bytes
     endorsement: KeyEndorsement | None = None
-    """Of the new node's witness key."""
+    """The endorsement of the new node's witness key."""
 
 
 @dataclass(frozen=True, slots=True)
 class BringNode:
-    """Gives the node of a join file to its member, which has none: a replacement of nothing."""
+    """Gives a member without a node the node of a join file: a ReplaceNode without a node id."""
 
     join_file: bytes
 
@@ -148,7 +147,6 @@ class BringNode:
 def _read_replace_node(
     message: governance_pb2.ReplaceNode, _limits: Limits
 ) -> ReplaceNode | BringNode:
-    """Raises BAD_NODE or BAD_PROPOSAL."""
     if not message.node_id:
         return BringNode(read_join_file(message.join_file))
     node_id, join_file = _node_id(message.node_id), read_join_file(message.join_file)
@@ -156,10 +154,10 @@ def _read_replace_node(
 
 
 def replace_node(state: StateDraft, operation: ReplaceNode | BringNode, context: Context) -> Event:
-    """Puts a new node in the place of a member's own, whose id and keys are then dead for ever.
+    """Replaces a member's node. The old node's id and keys can never be used again.
 
-    The new one learns until it has caught up, then it votes; until then the old one orders, if it
-    works. In certificates the new one speaks for its member at once, if the old one did.
+    The new node is a learner until it has caught up; until then the old one keeps voting, if it
+    works. In certificates the new node counts for its member at once, if the old one did.
 
     Raises:
         LedgerError: NODE_NOT_FOUND, ACCESS_DENIED, JOIN_INVALID, NODE_ID_USED, KEY_USED,
@@ -168,32 +166,32 @@ def replace_node(state: StateDraft, operation: ReplaceNode | BringNode, context:
     if isinstance(operation, BringNode):
         return _bring_node(state, operation, context)
     consortium = load_consortium(state)
-    member, before = _node_of(consortium, operation.node_id)
+    member, previous = _node_of(consortium, operation.node_id)
     context.require_admin(member.name)
     count_own_change(state, member.name, context.time_us)
     after = _learner(JoinFile.parse(operation.join_file).member, member)
-    if after.node_id == before.node_id:
+    if after.node_id == previous.node_id:
         raise LedgerError(Code.NODE_ID_USED, after.node_id)
     check_new_node(state, after)
     origin = _origin(context, consortium)
-    after = _succeed(state, after, before, operation.endorsement, member, origin)
-    consortium = leave(state, consortium, member.name, [before])
+    after = _succeed(state, after, previous, operation.endorsement, member, origin)
+    consortium = leave(state, consortium, member.name, [previous])
     _store_node(state, consortium, member, after)
-    bury_node(state, before, context.height)
+    bury_node(state, previous, context.height)
     return Event(EventKind.NODE_REPLACED, after.node_id, 0)
 
 
 def _bring_node(state: StateDraft, operation: BringNode, context: Context) -> Event:
-    """Gives a member that has no node, as it brought none to a recovery, one again.
+    """Gives a node to a member that has none because it brought none to a recovery.
 
-    No quorum changes here: the node learns. Once it votes there is one seat more to certify, which
-    asks for one signature more at the most, and its own is there.
+    No quorum changes here, because the node starts as a learner. Once it votes there is one more
+    witness, which raises the certificate quorum by at most one: its own signature.
 
     Raises:
         LedgerError: ACCESS_DENIED, JOIN_INVALID, MEMBER_NOT_FOUND, SEAT_TAKEN, NODE_ID_USED,
             KEY_USED, MEMBER_CONFLICT.
     """
-    context.require_any_admin()  # whose node it is, only the file says
+    context.require_any_admin()  # the member is known only once the file is parsed
     consortium = load_consortium(state)
     joining = JoinFile.parse(operation.join_file).member
     member = consortium.member(joining.name)
@@ -217,28 +215,28 @@ def endorse_witness(
     public_key: bytes,
     successor_id: NodeId,
 ) -> KeyEndorsement:
-    """Signs, as an admin of the node's member, what `update_node` and `replace_node` ask for.
+    """Signs the endorsement of a new witness key, for `update_node` and `replace_node`.
 
     Args:
-        consortium: As it is when the operation is executed.
+        consortium: The consortium as it will be when the operation is executed.
         chain_id: The chain, 32 bytes.
-        admin: Who signs.
-        node_id: The node whose witness key goes.
-        public_key: The witness key that comes.
-        successor_id: The node that has it: another one, or the same.
+        admin: An admin of the node's member, who signs.
+        node_id: The node whose witness key is replaced.
+        public_key: The new witness key.
+        successor_id: The node that has the new key: another one, or the same.
 
     Raises:
         LedgerError: NODE_NOT_FOUND.
     """
-    member, before = _node_of(consortium, node_id)
+    member, previous = _node_of(consortium, node_id)
     name = witness_name(member.name, successor_id)
     origin = origin_of(chain_id, consortium.epoch)
-    signature = endorse(admin.key, origin, before.witness_key, public_key, name)
+    signature = endorse(admin.key, origin, previous.witness_key, public_key, name)
     return KeyEndorsement(admin.identity.partition("/")[2], signature)
 
 
 def _learner(joining: Member, member: Member) -> Node:
-    """The node of a member's join file; it speaks for the member from its promotion on."""
+    """Returns the node of a member's join file, as a learner that does not vote or cosign yet."""
     if joining.name != member.name or not set(joining.admins) <= set(member.admins):
         raise LedgerError(Code.JOIN_INVALID, f"it is not of {member.name} and its admins now")
     (node,) = joining.nodes
@@ -248,18 +246,18 @@ def _learner(joining: Member, member: Member) -> Node:
 def _succeed(
     state: StateDraft,
     after: Node,
-    before: Node,
-    given: KeyEndorsement | None,
+    previous: Node,
+    endorsement: KeyEndorsement | None,
     member: Member,
     origin: str,
 ) -> Node:
-    """The node once its witness key has taken over the voice of the one before, if that had one."""
-    if not before.cosigns:
+    """Returns the node with its witness key as successor of the previous one, if that cosigned."""
+    if not previous.cosigns:
         return after
-    name, keys = witness_name(member.name, after.node_id), (before.witness_key, after.witness_key)
-    store_witness_endorsement(state, member, keys, name, given, origin)
+    name, keys = witness_name(member.name, after.node_id), (previous.witness_key, after.witness_key)
+    store_witness_endorsement(state, member, keys, name, endorsement, origin)
     return replace(
-        after, previous_key=before.witness_key, previous_disqualified=before.disqualified
+        after, previous_key=previous.witness_key, previous_disqualified=previous.disqualified
     )
 
 
@@ -275,30 +273,32 @@ def _node_of(consortium: Consortium, node_id: NodeId) -> tuple[Member, Node]:
     raise LedgerError(Code.NODE_NOT_FOUND, node_id)
 
 
-def _certificates(before: Node, operation: UpdateNode) -> tuple[NodeCertificate, ...]:
-    kept = {each.der: each for each in before.certificates}
+def _certificates(previous: Node, operation: UpdateNode) -> tuple[NodeCertificate, ...]:
+    certificates = {each.der: each for each in previous.certificates}
     if operation.add_certificate is not None:
         added = NodeCertificate(*operation.add_certificate)
-        kept[added.der] = added
+        certificates[added.der] = added
     if operation.remove_certificate is not None:
-        named = [der for der in kept if sha256(der).digest() == operation.remove_certificate]
+        named = [
+            der for der in certificates if sha256(der).digest() == operation.remove_certificate
+        ]
         if not named:
-            shown = operation.remove_certificate.hex()
-            raise LedgerError(Code.BAD_CERTIFICATE, f"the record has none with SHA-256 {shown}")
-        del kept[named[0]]
-    if not 1 <= len(kept) <= CERTIFICATES_MAX:
-        raise LedgerError(Code.LAST_CERTIFICATE, before.node_id)
-    return tuple(kept.values())
+            digest = operation.remove_certificate.hex()
+            raise LedgerError(Code.BAD_CERTIFICATE, f"the record has none with SHA-256 {digest}")
+        del certificates[named[0]]
+    if not 1 <= len(certificates) <= CERTIFICATES_MAX:
+        raise LedgerError(Code.LAST_CERTIFICATE, previous.node_id)
+    return tuple(certificates.values())
 
 
-def _differing(these: Node, those: Node) -> tuple[bytes, ...]:
-    """The keys of these that those do not have."""
-    others = (those.witness_key, those.log_key)
-    return tuple(key for key in (these.witness_key, these.log_key) if key not in others)
+def _differing(node: Node, other: Node) -> tuple[bytes, ...]:
+    """Returns the keys of the first node that the second does not have."""
+    others = (other.witness_key, other.log_key)
+    return tuple(key for key in (node.witness_key, node.log_key) if key not in others)
 
 
 def _store_node(state: StateDraft, consortium: Consortium, member: Member, node: Node) -> None:
-    """Keeps a member's node; it has one."""
+    """Stores a node as its member's only one."""
     changed = consortium.with_member(replace(member, nodes=(node,)))
     check_distinct(changed.members)
     store(state, consortium, changed)

@@ -17,16 +17,16 @@ _SIZE = re.compile(r"[1-9][0-9]{0,18}")
 
 
 def origin_of(chain_id: bytes, epoch: int = 0) -> str:
-    """The name of a chain's log; every recovery of a lost quorum begins another epoch."""
+    """Returns the name of a chain's log; every recovery of a lost quorum begins another epoch."""
     chain = f"twinledger/{chain_id.hex()}"
     return f"{chain}/epoch-{epoch}" if epoch else chain
 
 
 def head_of(note: bytes) -> Checkpoint:
-    """The head that a signed note is of; its lines are not checked.
+    """Returns the head in a signed note, without verifying its signatures.
 
     Raises:
-        LedgerError: when it is no note, or not of a head.
+        LedgerError: if the bytes are no note, or its text is no head.
     """
     return Checkpoint.decode(SignedNote.parse(note).text)
 
@@ -39,10 +39,10 @@ def epoch_of(origin: str) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """A head: how many headers the history tree has, and its root.
+    """A head: the size of the history tree, and its root.
 
     Attributes:
-        origin: Which log it is of.
+        origin: The name of the log.
         size: The tree's size, the newest height + 1; at least 1, as genesis is always there.
         root: The tree's root, 32 bytes.
     """
@@ -62,7 +62,7 @@ class Checkpoint:
 
     @classmethod
     def decode(cls, raw: bytes) -> Checkpoint:
-        """Reads a checkpoint's text, and only what ``encode`` could have written.
+        """Parses a checkpoint's text. Accepts only bytes that ``encode`` could have written.
 
         Raises:
             LedgerError: MALFORMED.
@@ -92,5 +92,5 @@ def _read_root(text: str) -> bytes:
     return root
 
 
-def _refuse(why: str) -> NoReturn:
-    raise LedgerError(Code.MALFORMED, why)
+def _refuse(reason: str) -> NoReturn:
+    raise LedgerError(Code.MALFORMED, reason)

@@ -1,10 +1,11 @@
-"""Signatures under a head: a witness's cosignature/v1, and the log's own line.
+"""Signatures of a head: a witness's cosignature/v1, and the log's own line.
 
-c2sp.org/tlog-cosignature and c2sp.org/signed-note. A cosignature says: at this time this was the
-greatest consistent head that the witness had seen. The log's line says only who served it.
+See c2sp.org/tlog-cosignature and c2sp.org/signed-note. A cosignature states that at this time this
+was the largest consistent head that the witness had seen. The log's line states only who served it.
 
-A key that took over from another may sign for those who know only the older one: its line then
-carries the endorsements that lead from there. Other readers of signed notes pass over such a line.
+A key that replaced another may sign for verifiers who know only the older key. Its line then
+carries the endorsements that lead from the older key. Other readers of signed notes ignore such a
+line.
 """
 
 from __future__ import annotations
@@ -46,14 +47,14 @@ class HeadSigner(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Cosignature:
-    """What a witness said about a head.
+    """A witness's signature of a head.
 
     Attributes:
         name: The witness, ``member/node``.
         timestamp_s: When it signed, seconds since 1970.
         signature: 64 bytes of Ed25519.
-        endorsements: What leads from the key that the reader knows to the one that signed; empty
-            when that is the same.
+        endorsements: The chain from the key that the verifier knows to the key that signed; empty
+            if they are the same.
     """
 
     name: str
@@ -62,7 +63,7 @@ class Cosignature:
     endorsements: tuple[Endorsement, ...] = ()
 
     def key(self, known_key: bytes) -> bytes:
-        """The key that made it, for a reader who knows this one of the witness."""
+        """Returns the key that signed, given the witness's key that the verifier knows."""
         return self.endorsements[-1].public_key if self.endorsements else known_key
 
     def line(self, known_key: bytes) -> NoteLine:
@@ -75,10 +76,10 @@ class Cosignature:
 
     @classmethod
     def of_line(cls, line: NoteLine, known_key: bytes) -> Cosignature:
-        """Reads the line of a witness whose key, or one before it, is known; checks no signature.
+        """Parses a witness's line, given its key or an earlier one. Verifies no signature.
 
         Raises:
-            LedgerError: MALFORMED when it is no cosignature, or another key's.
+            LedgerError: MALFORMED if it is no cosignature, or belongs to another key.
         """
         endorsements, kind = tuple[Endorsement, ...](), COSIGNATURE
         if len(line.signature) > _SIGNED_SIZE:
@@ -96,7 +97,7 @@ class Cosignature:
 
 
 def timestamp_s(line: NoteLine) -> int:
-    """When the line of a witness was signed, seconds since 1970."""
+    """Returns the time at which a witness's line was signed, seconds since 1970."""
     return int.from_bytes(line.signature[:_TIMESTAMP_SIZE], "big")
 
 
@@ -106,7 +107,7 @@ def cosigned_message(checkpoint: Checkpoint, timestamp_s: int) -> bytes:
 
 
 def cosign(signer: HeadSigner, name: str, checkpoint: Checkpoint, timestamp_s: int) -> Cosignature:
-    """Signs a head. Whether it may be signed is the caller's to know.
+    """Signs a head. The caller must have checked that it may be signed.
 
     Args:
         signer: The witness's key.
@@ -119,7 +120,7 @@ def cosign(signer: HeadSigner, name: str, checkpoint: Checkpoint, timestamp_s: i
 
 
 def check_cosignature(public_key: bytes, checkpoint: Checkpoint, cosignature: Cosignature) -> None:
-    """Checks what a witness with this key said about a head.
+    """Verifies a witness's cosignature of a head.
 
     Raises:
         LedgerError: BAD_SIGNATURE, also for a time that no cosignature may carry.
@@ -137,13 +138,13 @@ def log_line(signer: HeadSigner, checkpoint: Checkpoint) -> NoteLine:
 
 
 def verifier_key(name: str, log_key: bytes) -> str:
-    """The key of a log's own line as C2SP's signed notes write one down: name+id+base64."""
+    """Returns a log's key in the notation of C2SP's signed notes: name+id+base64."""
     identifier = key_id(name, ED25519, log_key)
     return f"{name}+{identifier.hex()}+{encode_base64(bytes([ED25519]) + log_key)}"
 
 
 def check_log_line(public_key: bytes, checkpoint: Checkpoint, line: NoteLine) -> None:
-    """Checks that a serving node with this key put its line under a head.
+    """Verifies the log's own line of a head, made by the serving node with this key.
 
     Raises:
         LedgerError: BAD_SIGNATURE.

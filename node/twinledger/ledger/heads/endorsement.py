@@ -1,14 +1,14 @@
-"""Endorsements: a member's admin says which key its member has from now on.
+"""Endorsements: a member's admin signs that the member has a new key.
 
-The set of witnesses before a block certifies the head that ends at it. When that block replaces a
-key because the old one is lost, the old one cannot sign, and with some of them lost nobody could
-certify anything again. So the new key speaks for its member there too, and shows why: endorsements
-lead to it from the keys that the verifier knows.
+The witness set before a block certifies the head that ends at that block. If the block replaces a
+lost key, the old key cannot sign, and with several keys lost nothing could ever be certified again.
+So the new key counts for its member there too, and proves its right by a chain of endorsements from
+the keys that the verifier knows.
 
-An admin endorses a witness key in the place of the one before it. Every admin's key, too, is
-endorsed by an admin that was there before. So whoever knows the admins that a member had at any
-time can be led to those that it has later: a key never comes back, so from each admin the one that
-brought it in leads further into the past, until one is known.
+An admin endorses a witness key as the successor of the previous one. Every admin's key is also
+endorsed by an earlier admin. So a verifier that knows a member's admins at any time can be led to
+its later ones. Keys are never reused, so following each admin to its endorser always leads further
+into the past, until a known admin is reached.
 """
 
 from __future__ import annotations
@@ -23,14 +23,16 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import MessageSigner
 
 MAX_ENDORSEMENTS: Final = 24
-"""In a row: how often a member may change its keys while nothing can be certified. So many fit in a
-line of a note, and such lines of all members in a note."""
+"""The longest chain, and so how often a member may change its keys while nothing can be certified.
+
+That many fit in a line of a note, and such lines of all members fit in a note.
+"""
 
 
 class KeyEndorsement(NamedTuple):
-    """An admin's signature under another key of its member: a witness's, or an admin's.
+    """An admin's signature of another key of its member: a witness's, or an admin's.
 
-    Which keys are meant follows from the operation and the state.
+    This is the form in operations. The keys that are meant follow from the operation and the state.
     """
 
     admin: str
@@ -39,13 +41,13 @@ class KeyEndorsement(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Endorsement:
-    """A new key of a member, and the admin that says so.
+    """A member's new key, signed by one of its admins.
 
     Attributes:
-        previous_key: The witness key that it takes over from, 32 bytes, which is dead from then on;
-            of an admin's key the one that signed, which may stay.
+        previous_key: The witness key that it replaces, 32 bytes, which can never be used again. For
+            an admin's key it is the signer's key, which may stay in use.
         public_key: The new key, 32 bytes.
-        name: Whose key it is: a witness, ``member/node``, or an admin, ``member/name``.
+        name: The key's owner: a witness, ``member/node``, or an admin, ``member/name``.
         signer_key: The admin's key that signed, 32 bytes.
         signature: 64 bytes of Ed25519.
     """
@@ -57,7 +59,7 @@ class Endorsement:
     signature: bytes
 
     def check(self, origin: str) -> None:
-        """Checks the signature; whether the signer may endorse is for the caller to know.
+        """Verifies the signature. The caller must check that the signer may endorse.
 
         Raises:
             LedgerError: BAD_SIGNATURE.
@@ -69,7 +71,7 @@ class Endorsement:
 def endorse(
     signer: MessageSigner, origin: str, previous_key: bytes, public_key: bytes, name: str
 ) -> bytes:
-    """Signs, as an admin, that a key is the member's; see `Endorsement` for the key before."""
+    """Signs, as an admin, that a key is the member's; see `Endorsement` for `previous_key`."""
     return signer.sign(endorsed_message(origin, previous_key, public_key, name))
 
 
@@ -85,10 +87,10 @@ def follow_chain(
     admin_keys: Iterable[bytes],
     origin: str,
 ) -> bytes:
-    """Returns the witness key to which endorsements lead, in the order in which they were made.
+    """Verifies a chain of endorsements, oldest first, and returns the witness key it leads to.
 
     Args:
-        endorsements: Of one member's keys.
+        endorsements: The endorsements of one member's keys.
         witness_key: The member's witness key that the verifier knows.
         admin_keys: The keys of its admins that the verifier knows.
         origin: The log whose heads the witness signs.
@@ -96,74 +98,77 @@ def follow_chain(
     Raises:
         LedgerError: BAD_SIGNATURE.
     """
-    known = set(admin_keys)
+    trusted = set(admin_keys)
     for each in endorsements:
-        if each.signer_key not in known or each.previous_key not in {witness_key, each.signer_key}:
+        if each.signer_key not in trusted or each.previous_key not in {
+            witness_key,
+            each.signer_key,
+        }:
             raise LedgerError(Code.BAD_SIGNATURE, f"nobody known endorsed the key of {each.name}")
         each.check(origin)
         if each.previous_key == witness_key:
             witness_key = each.public_key
         else:
-            known.add(each.public_key)
+            trusted.add(each.public_key)
     return witness_key
 
 
 def chains(
     witness_key: bytes, admin_keys: Iterable[bytes], find: Callable[[bytes], Endorsement | None]
 ) -> Iterator[tuple[Endorsement, ...]]:
-    """Yields what leads from a witness key to each that took over later, one after the other.
+    """Yields the chain of endorsements from a witness key to each of its successors in turn.
 
-    It ends before one that would need more than MAX_ENDORSEMENTS.
+    It stops before a chain that would be longer than MAX_ENDORSEMENTS.
 
     Args:
         witness_key: The member's witness key that verifiers know.
         admin_keys: The keys of its admins that they know.
-        find: Returns the endorsement by which another key took over from a witness's, or by which
-            an admin's came in, if there is one.
+        find: Returns the endorsement that replaced a witness key or introduced an admin's key, if
+            there is one.
     """
-    known, chain = set(admin_keys), list[Endorsement]()
+    trusted, chain = set(admin_keys), list[Endorsement]()
     while (successor := find(witness_key)) is not None:
         steps = [successor]
-        while (signer := steps[-1].signer_key) not in known and len(steps) < MAX_ENDORSEMENTS:
+        while (signer := steps[-1].signer_key) not in trusted and len(steps) < MAX_ENDORSEMENTS:
             admission = find(signer)
             if admission is None:
                 return
             steps.append(admission)
         chain += reversed(steps)
-        if signer not in known or len(chain) > MAX_ENDORSEMENTS:
+        if signer not in trusted or len(chain) > MAX_ENDORSEMENTS:
             return
         yield tuple(chain)
-        known |= {each.public_key for each in steps[1:]}
+        trusted |= {each.public_key for each in steps[1:]}
         witness_key = successor.public_key
 
 
 def later_part(
     chain: Sequence[Endorsement], witness_key: bytes, admin_keys: Iterable[bytes]
 ) -> tuple[Endorsement, ...]:
-    """Returns what a chain has for those who know later keys of the member than it begins at.
+    """Returns the part of a chain that verifiers need who already know later keys of the member.
 
     Args:
         chain: Endorsements that lead from some keys of the member to its newest witness key.
         witness_key: The member's witness key at a later time.
         admin_keys: The keys of its admins then.
     """
-    kept = {
+    by_key = {
         each.public_key if each.previous_key == each.signer_key else each.previous_key: each
         for each in chain
     }
-    *_, newest = ((), *chains(witness_key, admin_keys, kept.get))
+    *_, newest = ((), *chains(witness_key, admin_keys, by_key.get))
     return newest
 
 
 def encode_chain(endorsements: Sequence[Endorsement]) -> bytes:
-    """The canonical bytes of endorsements in a row."""
+    """Returns the canonical bytes of a chain of endorsements."""
     return encode(
         [[e.name, e.previous_key, e.public_key, e.signature, e.signer_key] for e in endorsements]
     )
 
 
 def decode_chain(raw: bytes) -> tuple[Endorsement, ...]:
-    """Reads endorsements in a row.
+    """Decodes a chain of endorsements.
 
     Raises:
         LedgerError: MALFORMED.

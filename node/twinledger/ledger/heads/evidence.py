@@ -1,13 +1,14 @@
-"""Evidence: two heads of one witness and origin that cannot both be of one growing tree.
+"""Evidence: two heads of one witness and origin that cannot both belong to one growing tree.
 
-A liar need not sign one size twice. Whatever two sizes it signed, the consistency proof from the
-smaller to the larger, read under the larger root, fixes what the root at the smaller size was in
-that tree. When the key signed another root at that size, it signed two histories. A node that was
-misled but only ever extended its own branch has all its heads in one tree, so nothing here can name
-it: that would need two trees of one root.
+A lying witness need not sign one size twice. For any two sizes that it signed, the consistency
+proof from the smaller to the larger, verified under the larger root, determines that tree's root at
+the smaller size. If the key signed another root at that size, it signed two histories. A node that
+was misled but only ever extended its own branch has all its heads in one tree, so it cannot be
+convicted: that would need two trees with one root.
 
-A witness may change its key, and must go on with the same history. So a head of the key before
-counts against a key as its own do. Which key was before, the ledger knows and not this file.
+A witness may change its key, but must continue the same history. So a head signed by the previous
+key counts against a key like its own heads. The ledger knows which key that was; this module does
+not.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ class SignedHead:
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """A head that a witness is said to have signed; nobody has checked it.
+    """A head that a witness allegedly signed; the signature has not been verified.
 
     Attributes:
         public_key: The witness's key.
@@ -82,22 +83,22 @@ class Claim:
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """Who signed two histories, and what shows it.
+    """The proof that a witness key signed two histories.
 
     Attributes:
-        public_key: The witness key that is accused. It signed both heads, or one of them, and the
-            key that it took over from the other.
-        smaller: The head of the smaller size; of two of one size, the one with the smaller root.
-        larger: The other.
+        public_key: The accused witness key. It signed both heads, or it signed one and its
+            predecessor the other.
+        smaller: The head of the smaller size; for equal sizes, the one with the smaller root.
+        larger: The other head.
         root_within: The root that the larger head's tree had at the smaller size.
-        way: The consistency proof from there to the larger head.
+        path: The consistency proof from there to the larger head.
     """
 
     public_key: bytes
     smaller: Claim
     larger: Claim
     root_within: bytes
-    way: tuple[bytes, ...]
+    path: tuple[bytes, ...]
 
     @property
     def witness(self) -> str:
@@ -107,12 +108,12 @@ class Evidence:
 
     @property
     def origin(self) -> str:
-        """The log that the heads are of."""
+        """The name of the log that the heads belong to."""
         return self.larger.signed.checkpoint.origin
 
     @property
     def previous_key(self) -> bytes | None:
-        """The other key that signed, which the accused one must have taken over from; or None."""
+        """The other key that signed, which must be the accused key's predecessor; or None."""
         others = {self.smaller.public_key, self.larger.public_key} - {self.public_key}
         return next(iter(others), None)
 
@@ -123,7 +124,7 @@ class Evidence:
             self.public_key,
             *_fields(self.larger),
             self.origin,
-            encode_way(self.way),
+            encode_way(self.path),
             *_fields(self.smaller),
             self.root_within,
             self.witness,
@@ -133,12 +134,11 @@ class Evidence:
 def find_evidence(
     reader: HistoryReader, public_key: bytes, one: Claim, other: Claim
 ) -> Evidence | None:
-    """Return the evidence that two valid heads of one origin give against a key, if any.
+    """Returns the evidence that two valid heads of one origin give against a key, if any.
 
     Args:
-        reader: The history tree that the head of the larger size is of; for two heads of one size
-            it is not read.
-        public_key: The key that signed both, or one; the key before it signed the other.
+        reader: The history tree of the larger head; it is not read if the sizes are equal.
+        public_key: The key that signed both heads, or one if its predecessor signed the other.
         one: A head.
         other: Another, of any size.
 
@@ -147,26 +147,26 @@ def find_evidence(
     """
     smaller, larger = sorted((one, other), key=_rank)
     first, second = smaller.signed.checkpoint, larger.signed.checkpoint
-    within, way = second.root, tuple[bytes, ...]()
+    within, path = second.root, tuple[bytes, ...]()
     if first.size < second.size:
         if root(reader, second.size) != second.root:
             return None
         within = root(reader, first.size)
-        way = consistency_proof(reader, first.size, second.size)
+        path = consistency_proof(reader, first.size, second.size)
     if within == first.root:
         return None
-    return Evidence(public_key, smaller, larger, within, way)
+    return Evidence(public_key, smaller, larger, within, path)
 
 
 def check_evidence(raw: bytes, public_key: bytes, origin: str) -> Evidence:
-    """Checks that a key signed two inconsistent heads of a log, or one and `previous_key` another.
+    """Checks that a key, alone or with `previous_key`, signed two inconsistent heads of a log.
 
-    Whether it took over from that key is for the caller to know.
+    The caller must check that `previous_key` really is its predecessor.
 
     Args:
         raw: The canonical bytes of the evidence; they may be hostile.
-        public_key: The witness key that is accused.
-        origin: The log that the heads must be of.
+        public_key: The accused witness key.
+        origin: The log that the heads must belong to.
 
     Raises:
         LedgerError: EVIDENCE_INVALID.
@@ -182,7 +182,7 @@ def check_evidence(raw: bytes, public_key: bytes, origin: str) -> Evidence:
 
 
 def decode_evidence(raw: bytes) -> Evidence:
-    """Reads evidence without checking what it says.
+    """Decodes evidence without verifying it.
 
     Raises:
         LedgerError: MALFORMED or PROOF_INVALID.
@@ -190,12 +190,12 @@ def decode_evidence(raw: bytes) -> Evidence:
     if len(raw) > MAX_BYTES:
         raise LedgerError(Code.MALFORMED, f"evidence has at most {MAX_BYTES} bytes")
     fields = _FORM.split(raw)
-    found, public_key, larger, origin = fields[0], fields[1], fields[2:7], fields[7]
-    way, smaller, within, witness = fields[8], fields[9:14], fields[14], fields[15]
-    if found != FORMAT or not is_key_name(origin) or not is_key_name(witness):
+    version, public_key, larger, origin = fields[0], fields[1], fields[2:7], fields[7]
+    path, smaller, within, witness = fields[8], fields[9:14], fields[14], fields[15]
+    if version != FORMAT or not is_key_name(origin) or not is_key_name(witness):
         raise LedgerError(Code.MALFORMED, "its format, origin or witness is unknown")
     first, second = (_claim(part, origin, witness) for part in (smaller, larger))
-    return Evidence(public_key, first, second, within, decode_way(way))
+    return Evidence(public_key, first, second, within, decode_way(path))
 
 
 def _check(evidence: Evidence, public_key: bytes, origin: str) -> None:
@@ -211,7 +211,7 @@ def _check(evidence: Evidence, public_key: bytes, origin: str) -> None:
         raise LedgerError(Code.EVIDENCE_INVALID, "its heads are the same or in the wrong order")
     smaller.check()
     larger.check()
-    verify_consistency(evidence.root_within, first.size, second.root, second.size, evidence.way)
+    verify_consistency(evidence.root_within, first.size, second.root, second.size, evidence.path)
     if evidence.root_within == first.root:
         raise LedgerError(Code.EVIDENCE_INVALID, "its heads are consistent")
 
@@ -221,13 +221,13 @@ def _rank(claim: Claim) -> tuple[int, bytes]:
 
 
 def _fields(claim: Claim) -> tuple[bytes, bytes, bytes, int, int]:
-    head, made = claim.signed.checkpoint, claim.signed.cosignature
-    return claim.public_key, head.root, made.signature, head.size, made.timestamp_s
+    head, cosignature = claim.signed.checkpoint, claim.signed.cosignature
+    return claim.public_key, head.root, cosignature.signature, head.size, cosignature.timestamp_s
 
 
 def _claim(fields: list[Any], origin: str, witness: str) -> Claim:
     public_key, root_, signature, size, time_s = fields
     if len(root_) != ROOT_SIZE or size < 1:
         raise LedgerError(Code.MALFORMED, "a head of it has no possible size or root")
-    made = Cosignature(witness, time_s, signature)
-    return Claim(public_key, SignedHead(Checkpoint(origin, size, root_), made))
+    cosignature = Cosignature(witness, time_s, signature)
+    return Claim(public_key, SignedHead(Checkpoint(origin, size, root_), cosignature))

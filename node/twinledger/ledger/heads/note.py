@@ -25,13 +25,13 @@ ED25519: Final = 0x01
 COSIGNATURE: Final = 0x04
 """The signature type of a witness's line."""
 NAMED: Final = 0xFF
-"""The signature type of kinds that have no number: their name stands before the key."""
+"""The signature type of algorithms without a number: their name precedes the key."""
 
 _NAME = re.compile(r"[!-*,-~]{1,255}")  # printable ASCII without space and plus
 _CONTROL = re.compile(rb"[\x00-\x09\x0b-\x1f]")
 _SEPARATOR = b"\n\n"
 _DASH = "\u2014 "
-_MOST_OF_SIGNATURE = 8_192
+_SIGNATURE_BYTES_MAX = 8_192
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +40,8 @@ class NoteLine:
 
     Attributes:
         name: The key's name.
-        key_id: The first 4 bytes of the hash that names key and kind.
-        signature: What the key made: its form is the kind's.
+        key_id: The first 4 bytes of the hash of the key and its signature type.
+        signature: The signature, in the form of its type.
     """
 
     name: str
@@ -66,10 +66,10 @@ class SignedNote:
 
     @classmethod
     def parse(cls, raw: bytes) -> SignedNote:
-        """Reads a note without checking any signature.
+        """Parses a note without verifying any signature.
 
         Raises:
-            LedgerError: MALFORMED, also for what the specification lets pass but this project
+            LedgerError: MALFORMED, also for forms that the specification allows but this project
                 never writes.
         """
         if len(raw) > MAX_BYTES:
@@ -100,12 +100,12 @@ def is_key_name(text: str) -> bool:
 
 
 def encode_base64(raw: bytes) -> str:
-    """RFC 4648, section 4, with padding."""
+    """Encodes as in RFC 4648, section 4, with padding."""
     return base64.b64encode(raw).decode("ascii")
 
 
 def decode_base64(text: str) -> bytes:
-    """Reads base64, and only what ``encode_base64`` could have written.
+    """Decodes base64. Accepts only text that ``encode_base64`` could have written.
 
     Raises:
         LedgerError: MALFORMED.
@@ -124,7 +124,7 @@ def _read_line(row: str) -> NoteLine:
     if not row.startswith(_DASH) or not separator or not is_key_name(name):
         _refuse("a signature line is a dash, a key's name and base64")
     raw = decode_base64(content)
-    if not KEY_ID_SIZE < len(raw) <= _MOST_OF_SIGNATURE:
+    if not KEY_ID_SIZE < len(raw) <= _SIGNATURE_BYTES_MAX:
         _refuse("a signature line holds a key id and a signature")
     return NoteLine(name, raw[:KEY_ID_SIZE], raw[KEY_ID_SIZE:])
 
@@ -138,5 +138,5 @@ def _check_text(raw: bytes) -> None:
         _refuse("a note holds a control character")
 
 
-def _refuse(why: str) -> NoReturn:
-    raise LedgerError(Code.MALFORMED, why)
+def _refuse(reason: str) -> NoReturn:
+    raise LedgerError(Code.MALFORMED, reason)

@@ -1,6 +1,6 @@
-"""Checking what the history tree proves, as RFC 9162, sections 2.1.3.2 and 2.1.4.2 say.
+"""Verifies proofs of the history tree, as in RFC 9162, sections 2.1.3.2 and 2.1.4.2.
 
-Whatever it is given, each function raises PROOF_INVALID or nothing.
+For any input, the only error that a function here raises is PROOF_INVALID.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.merkle import leaf_hash, node_hash
 
 MAX_HASHES: Final = 64
-"""Of a proof: enough for any number of blocks that a header can count."""
+"""The most hashes in a proof: enough for any number of blocks that a header can count."""
 _SIZE: Final = 32
 
 
-def encode_way(way: Sequence[bytes]) -> bytes:
-    """A proof's bytes: its hashes, one after the other."""
-    return b"".join(way)
+def encode_way(path: Sequence[bytes]) -> bytes:
+    """Returns a proof's bytes: its hashes, concatenated."""
+    return b"".join(path)
 
 
 def decode_way(raw: bytes) -> tuple[bytes, ...]:
@@ -29,57 +29,59 @@ def decode_way(raw: bytes) -> tuple[bytes, ...]:
     """
     if len(raw) % _SIZE or len(raw) > MAX_HASHES * _SIZE:
         _refuse(f"a proof of the history tree has at most {MAX_HASHES} hashes of {_SIZE} bytes")
-    return tuple([raw[at : at + _SIZE] for at in range(0, len(raw), _SIZE)])
+    return tuple([raw[offset : offset + _SIZE] for offset in range(0, len(raw), _SIZE)])
 
 
-def verify_inclusion(root: bytes, size: int, index: int, leaf: bytes, way: Sequence[bytes]) -> None:
-    """Checks that a tree of this root and size holds a leaf.
+def verify_inclusion(
+    root: bytes, size: int, index: int, leaf: bytes, path: Sequence[bytes]
+) -> None:
+    """Checks that a tree of this root and size contains a leaf.
 
     Args:
         root: The tree's root.
-        size: How many leaves it has.
-        index: Which of them the leaf is, from 0.
+        size: Its number of leaves.
+        index: The leaf's position, from 0.
         leaf: The leaf itself: a block's header.
-        way: The hashes of the proof.
+        path: The hashes of the proof.
 
     Raises:
         LedgerError: PROOF_INVALID.
     """
-    _check_sizes(index + 1, size, way)
-    node, last, found = index, size - 1, leaf_hash(leaf)
-    for sibling in way:
+    _check_sizes(index + 1, size, path)
+    node, last, computed = index, size - 1, leaf_hash(leaf)
+    for sibling in path:
         if last == 0:
             _refuse("it has more hashes than the tree has levels")
         if node & 1 or node == last:
-            found = node_hash(sibling, found)
+            computed = node_hash(sibling, computed)
             node, last = _without_left_edge(node, last)
         else:
-            found = node_hash(found, sibling)
+            computed = node_hash(computed, sibling)
         node, last = node >> 1, last >> 1
-    if last or found != root:
+    if last or computed != root:
         _refuse("it leads to another root")
 
 
 def verify_consistency(
-    first_root: bytes, first: int, second_root: bytes, second: int, way: Sequence[bytes]
+    first_root: bytes, first: int, second_root: bytes, second: int, path: Sequence[bytes]
 ) -> None:
     """Checks that the tree of the second root and size begins with that of the first.
 
     Raises:
         LedgerError: PROOF_INVALID.
     """
-    _check_sizes(first, second, way)
+    _check_sizes(first, second, path)
     if first == second:
-        if way or first_root != second_root:
+        if path or first_root != second_root:
             _refuse("trees of one size are consistent when they are the same")
         return
     if first & (first - 1) == 0:
-        way = (first_root, *way)
-    if not way:
+        path = (first_root, *path)
+    if not path:
         _refuse("it has no hashes")
     node, last = _shifted(first - 1, second - 1)
-    old = new = way[0]
-    for sibling in way[1:]:
+    old = new = path[0]
+    for sibling in path[1:]:
         if last == 0:
             _refuse("it has more hashes than the tree has levels")
         if node & 1 or node == last:
@@ -93,25 +95,25 @@ def verify_consistency(
 
 
 def _shifted(node: int, last: int) -> tuple[int, int]:
-    """Up to the subtree that both trees have complete and the first ends with."""
+    """Climbs to the largest subtree that is complete in both trees and ends the first."""
     while node & 1:
         node, last = node >> 1, last >> 1
     return node, last
 
 
 def _without_left_edge(node: int, last: int) -> tuple[int, int]:
-    """Up to where the node is a right half again: on the right edge some levels have no sibling."""
+    """Climbs until the node is a right child: on the right edge some levels have no sibling."""
     while node and not node & 1:
         node, last = node >> 1, last >> 1
     return node, last
 
 
-def _check_sizes(first: int, second: int, way: Sequence[bytes]) -> None:
+def _check_sizes(first: int, second: int, path: Sequence[bytes]) -> None:
     if not 0 < first <= second <= 1 << MAX_HASHES:
         _refuse("the tree has no such leaf or size")
-    if len(way) > MAX_HASHES:
+    if len(path) > MAX_HASHES:
         _refuse(f"it has more than {MAX_HASHES} hashes")
 
 
-def _refuse(why: str) -> NoReturn:
-    raise LedgerError(Code.PROOF_INVALID, why)
+def _refuse(reason: str) -> NoReturn:
+    raise LedgerError(Code.PROOF_INVALID, reason)

@@ -1,7 +1,7 @@
 """Proofs that a key of the state has a value, or that it has none: ``docs/formats``, "State proof".
 
-A proof is the way from the root to where the key's leaf is or would be. A verifier needs nothing
-else but the root, the key and the value. Whatever the bytes, it raises PROOF_INVALID or nothing.
+A proof is the branch from the root to where the key's leaf is or would be. A verifier needs only
+the root, the key and the value. For any bytes, the only error raised is PROOF_INVALID.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _HEAD: Final = struct.Struct(">BBH")
 
 
 class End(IntEnum):
-    """What stands where the way of a key ends."""
+    """The kinds of node at which a key's branch can end."""
 
     LEAF = 1
     EMPTY = 2
@@ -30,12 +30,12 @@ class End(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class StateProof:
-    """The way of a key through the tree.
+    """The branch of a key through the tree.
 
     Attributes:
-        end: What stands at its end.
-        siblings: The hashes of the subtrees beside the way, from the root down.
-        other: Path and value hash of the leaf at the end, when it is another key's.
+        end: The kind of node at its end.
+        siblings: The hashes of the subtrees beside the branch, from the root down.
+        other: Path and value hash of the leaf at the end, if that belongs to another key.
     """
 
     end: End
@@ -43,14 +43,14 @@ class StateProof:
     other: tuple[bytes, bytes] | None = None
 
     def encode(self) -> bytes:
-        """The proof's bytes: there is one encoding of a proof."""
+        """Returns the proof's bytes; each proof has exactly one encoding."""
         depth = len(self.siblings)
         bits = bytearray((depth + 7) // 8)
-        for place, sibling in enumerate(self.siblings):
+        for level, sibling in enumerate(self.siblings):
             if sibling != EMPTY:
-                bits[place >> 3] |= 0x80 >> (place & 7)
-        kept = [sibling for sibling in self.siblings if sibling != EMPTY]
-        return b"".join([_HEAD.pack(FORMAT, self.end, depth), bits, *kept, *(self.other or ())])
+                bits[level >> 3] |= 0x80 >> (level & 7)
+        present = [sibling for sibling in self.siblings if sibling != EMPTY]
+        return b"".join([_HEAD.pack(FORMAT, self.end, depth), bits, *present, *(self.other or ())])
 
     @classmethod
     def decode(cls, raw: bytes) -> StateProof:
@@ -61,23 +61,23 @@ class StateProof:
         """
         if not _HEAD.size <= len(raw) <= MAX_SIZE:
             _refuse(f"a state proof has {_HEAD.size} to {MAX_SIZE} bytes, not {len(raw)}")
-        found, end, depth = _HEAD.unpack_from(raw)
-        if found != FORMAT or end not in list(End) or depth > MAX_DEPTH:
+        version, end, depth = _HEAD.unpack_from(raw)
+        if version != FORMAT or end not in list(End) or depth > MAX_DEPTH:
             _refuse("its first four bytes are not those of a state proof")
-        return _read_way(raw, End(end), depth)
+        return _read_branch(raw, End(end), depth)
 
 
-def _read_way(raw: bytes, end: End, depth: int) -> StateProof:
+def _read_branch(raw: bytes, end: End, depth: int) -> StateProof:
     start = _HEAD.size + (depth + 7) // 8
     bits = int.from_bytes(raw[_HEAD.size : start], "big") >> (-depth % 8)
-    kept = [bits >> (depth - 1 - place) & 1 for place in range(depth)]
-    if len(raw) != start + 32 * (sum(kept) + 2 * (end is End.OTHER_LEAF)):
+    present = [bits >> (depth - 1 - level) & 1 for level in range(depth)]
+    if len(raw) != start + 32 * (sum(present) + 2 * (end is End.OTHER_LEAF)):
         _refuse("it has not as many hashes as it says")
-    hashes = iter([raw[at : at + 32] for at in range(start, len(raw), 32)])
-    siblings = tuple([next(hashes) if is_kept else EMPTY for is_kept in kept])
+    hashes = iter([raw[offset : offset + 32] for offset in range(start, len(raw), 32)])
+    siblings = tuple([next(hashes) if is_present else EMPTY for is_present in present])
     other = (next(hashes), next(hashes)) if end is End.OTHER_LEAF else None
     proof = StateProof(end, siblings, other)
-    if proof.encode() != raw:  # bits behind the last, or an empty subtree with a hash
+    if proof.encode() != raw:  # padding bits are set, or an empty subtree has a hash
         _refuse("its bytes are not those that its content has")
     return proof
 
@@ -92,10 +92,10 @@ def verify_presence(root: bytes, key: bytes, value: bytes, proof: StateProof) ->
 
 
 def verify_leaf(root: bytes, path: bytes, value_hash: bytes, proof: StateProof) -> None:
-    """The same of any tree, by path and value hash."""
+    """Checks that a tree, the state's or a twin's, has a leaf with this path and value hash."""
     if proof.end is not End.LEAF or proof.other is not None:
         _refuse("it is a proof of absence")
-    _check_way(root, path, leaf_hash(path, value_hash), proof.siblings)
+    _check_branch(root, path, leaf_hash(path, value_hash), proof.siblings)
 
 
 def verify_absence(root: bytes, key: bytes, proof: StateProof) -> None:
@@ -108,35 +108,37 @@ def verify_absence(root: bytes, key: bytes, proof: StateProof) -> None:
 
 
 def verify_no_leaf(root: bytes, path: bytes, proof: StateProof) -> None:
-    """The same of any tree, by path."""
+    """Checks that a tree, the state's or a twin's, has no leaf at this path."""
     if proof.end is End.EMPTY and proof.other is None:
-        _check_way(root, path, EMPTY, proof.siblings)
+        _check_branch(root, path, EMPTY, proof.siblings)
     elif proof.end is End.OTHER_LEAF and proof.other is not None:
         other, value_hash = proof.other
         _check_other(path, other, len(proof.siblings))
-        _check_way(root, path, leaf_hash(other, value_hash), proof.siblings)
+        _check_branch(root, path, leaf_hash(other, value_hash), proof.siblings)
     else:
         _refuse("it is a proof of presence")
 
 
 def _check_other(path: bytes, other: bytes, depth: int) -> None:
-    """Another key's leaf proves absence only where this key's way passes."""
+    """Checks that another key's leaf lies on this key's branch; only then does it prove absence."""
     differing = int.from_bytes(path, "big") ^ int.from_bytes(other, "big")
     if len(other) != len(path) or differing == 0 or differing.bit_length() > MAX_DEPTH - depth:
         _refuse("the leaf it shows does not stand in the key's way")
 
 
-def _check_way(root: bytes, path: bytes, found: bytes, siblings: tuple[bytes, ...]) -> None:
+def _check_branch(root: bytes, path: bytes, computed: bytes, siblings: tuple[bytes, ...]) -> None:
     depth = len(siblings)
     if depth > MAX_DEPTH or (depth and siblings[-1] == EMPTY):
         _refuse("its way is longer than the tree's")
     turns = int.from_bytes(path, "big")
-    for place in range(depth - 1, -1, -1):
-        right = turns >> (MAX_DEPTH - 1 - place) & 1
-        found = node_hash(siblings[place], found) if right else node_hash(found, siblings[place])
-    if found != root:
+    for level in range(depth - 1, -1, -1):
+        right = turns >> (MAX_DEPTH - 1 - level) & 1
+        computed = (
+            node_hash(siblings[level], computed) if right else node_hash(computed, siblings[level])
+        )
+    if computed != root:
         _refuse("it leads to another root")
 
 
-def _refuse(why: str) -> NoReturn:
-    raise LedgerError(Code.PROOF_INVALID, why)
+def _refuse(reason: str) -> NoReturn:
+    raise LedgerError(Code.PROOF_INVALID, reason)

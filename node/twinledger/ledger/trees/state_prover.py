@@ -21,47 +21,47 @@ from twinledger.ledger.trees.state_tree_page import (
 
 
 def prove(reader: PageReader, root: Branch, key: bytes) -> StateProof:
-    """The way of a key: of its leaf, or of where the leaf would be.
+    """Returns the proof that a key of the state is present, or that it is absent.
 
     Args:
-        reader: Gives the pages of the tree.
+        reader: Reads the pages of the tree.
         root: The tree's root hash and height.
         key: The key of the state.
 
     Raises:
-        LedgerError: DATA_DAMAGED, when a page is not what the page above it says.
+        LedgerError: DATA_DAMAGED, if a page does not match the hash in the page above it.
     """
     return prove_path(reader, root, path_of(key))
 
 
 def prove_path(reader: PageReader, root: Branch, path: bytes, tree: bytes = b"") -> StateProof:
-    """The same by path, in any tree."""
+    """Returns the proof for a path in any tree, the state's or a twin's."""
     siblings: list[bytes] = []
     # A twin's empty tree has no page.
-    found = NO_LEAVES if root.hash == EMPTY else root.pack()
+    subtree = NO_LEAVES if root.hash == EMPTY else root.pack()
     digits = 0
-    while len(found) == BRANCH_SIZE:
-        key = PageKey(int.from_bytes(found[32:], "big"), prefix_of(path, digits), tree)
-        page = load_page(reader, key, found[:32])
-        found = _descend(page, slot_of(path, digits), siblings)
+    while len(subtree) == BRANCH_SIZE:
+        key = PageKey(int.from_bytes(subtree[32:], "big"), prefix_of(path, digits), tree)
+        page = load_page(reader, key, subtree[:32])
+        subtree = _descend(page, slot_of(path, digits), siblings)
         digits += 1
-    return _ended(found, path, tuple(siblings))
+    return _ended(subtree, path, tuple(siblings))
 
 
 def _descend(page: Page, slot: int, siblings: list[bytes]) -> Subtree:
-    """The subtree below the page that a slot leads to, or what ends the way inside the page."""
+    """Returns the subtree in a page's slot, or the one at which the branch ends inside the page."""
     for level in range(LEVELS):
-        found = page.subtrees[(WIDTH + slot) >> (LEVELS - level)]
-        if len(found) != INNER_SIZE:
-            return found
-        beside = page.subtrees[(WIDTH + slot) >> (LEVELS - level - 1) ^ 1]
-        siblings.append(beside[:32] or EMPTY)
+        subtree = page.subtrees[(WIDTH + slot) >> (LEVELS - level)]
+        if len(subtree) != INNER_SIZE:
+            return subtree
+        sibling = page.subtrees[(WIDTH + slot) >> (LEVELS - level - 1) ^ 1]
+        siblings.append(sibling[:32] or EMPTY)
     return page.subtrees[WIDTH + slot]
 
 
-def _ended(found: Subtree, path: bytes, siblings: tuple[bytes, ...]) -> StateProof:
-    if not found:
+def _ended(subtree: Subtree, path: bytes, siblings: tuple[bytes, ...]) -> StateProof:
+    if not subtree:
         return StateProof(End.EMPTY, siblings)
-    if leaf_path(found) == path:
+    if leaf_path(subtree) == path:
         return StateProof(End.LEAF, siblings)
-    return StateProof(End.OTHER_LEAF, siblings, (leaf_path(found), found[64:]))
+    return StateProof(End.OTHER_LEAF, siblings, (leaf_path(subtree), subtree[64:]))

@@ -1,10 +1,11 @@
-"""Compressed sparse Merkle trees, each updated once for a block: the state's, and every twin's own.
+"""Compressed sparse Merkle trees, each updated once per block: the state's, and every twin's own.
 
-``docs/formats``, "State tree", says what is hashed. The tree of a set of keys and values is the
-same whatever came before, so it knows nothing of heights; but its pages are stored by the height of
-the block that wrote them, so that the trees of many heights share what did not change. The root's
-page is written by every block, changed or not: the page of height h is where the tree of h begins.
-A twin's tree is stored in the same way (``twins.tree``), but only by the blocks that change it.
+``docs/formats``, "State tree", specifies the hashes. They depend only on the current keys and
+values, not on history or heights. Pages, however, are stored by the height of the block that wrote
+them, so that the trees of many heights share their unchanged pages. Every block writes the root
+page, changed or not: the tree of height h begins at the root page of height h.
+
+A twin's tree is stored likewise (``twins.tree``), but only by the blocks that change it.
 """
 
 from __future__ import annotations
@@ -34,21 +35,21 @@ _DIGITS: Final = tuple([b"%x" % slot for slot in range(WIDTH)])
 
 
 class PageReader(Protocol):
-    """Reads what updates have written."""
+    """Reads the stored pages of trees."""
 
     def tree_page(self, key: PageKey) -> Page:
-        """A page that an update wrote and none after it, as far as is kept, made stale."""
+        """Returns a stored page of the tree at any height that has not been pruned."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class TreeUpdate:
-    """What an update leads to.
+    """The result of an update.
 
     Attributes:
         root: The hash of the new tree.
         pages: The pages to store.
-        stale: The pages of the tree before that are not part of the new one.
+        stale: The pages of the previous tree that are not part of the new one.
     """
 
     root: bytes
@@ -57,7 +58,7 @@ class TreeUpdate:
 
 
 Change: TypeAlias = tuple[bytes, Subtree]
-"""A path, and the leaf that is to stand there, or no leaves."""
+"""A path and its new leaf, or NO_LEAVES to delete it."""
 
 
 def update(
@@ -66,16 +67,16 @@ def update(
     height: int,
     changes: Mapping[bytes, bytes | None],
 ) -> TreeUpdate:
-    """Changes many leaves at once; hashes and pages they have in common are made once.
+    """Changes many leaves at once; the hashes and pages that they share are computed once.
 
     Args:
-        reader: Gives the pages of the parent's tree.
+        reader: Reads the pages of the parent's tree.
         parent: Root and height of the tree that is changed; None when there is none yet.
-        height: The block's; greater than the parent's.
-        changes: Keys of the state with their new values; None deletes, absent keys too.
+        height: The block's height; greater than the parent's.
+        changes: Keys of the state with their new values; None deletes, even an absent key.
 
     Raises:
-        LedgerError: DATA_DAMAGED, when a page is not what the page above it says.
+        LedgerError: DATA_DAMAGED, if a page does not match the hash in the page above it.
     """
     leaves: list[Change] = [(path, leaf) for path, leaf in map(_change, changes.items())]
     return update_leaves(reader, parent, height, leaves)
@@ -94,20 +95,20 @@ def update_leaves(
     changes: list[Change],
     tree: bytes = b"",
 ) -> TreeUpdate:
-    """The same by paths, each at most once, with their new leaves or none, in any tree."""
+    """Changes many leaves of any tree, as `update` does. Each path occurs at most once."""
     work = _Update(reader, height, tree)
-    before = EMPTY_PAGE
+    previous = EMPTY_PAGE
     if parent is not None:
         key = PageKey(parent.height, b"", tree)
-        before = load_page(reader, key, parent.hash)
+        previous = load_page(reader, key, parent.hash)
         work.stale.append(key)
-    page = work.changed(before, changes, b"")
+    page = work.changed(previous, changes, b"")
     work.pages[PageKey(height, b"", tree)] = page
     return TreeUpdate(page.hash, work.pages, tuple(work.stale))
 
 
 def load_page(reader: PageReader, key: PageKey, expected: bytes) -> Page:
-    """The page under a key, having checked that it has the hash that is expected.
+    """Returns the page under a key, after checking that it has the expected hash.
 
     Raises:
         LedgerError: DATA_DAMAGED.
@@ -119,17 +120,17 @@ def load_page(reader: PageReader, key: PageKey, expected: bytes) -> Page:
 
 
 def slot_of(path: bytes, digit: int) -> int:
-    """Where a path goes on below a page: its hexadecimal digit of that place."""
+    """Returns the slot that a path takes in a page: its hexadecimal digit at that position."""
     return path[digit >> 1] & 15 if digit & 1 else path[digit >> 1] >> 4
 
 
 def prefix_of(path: bytes, digits: int) -> bytes:
-    """Which page of so many digits a path leads through."""
+    """Returns the prefix of the page that a path passes through after this many digits."""
     return path.hex()[:digits].encode()
 
 
 class _Update:
-    """Collects the pages of one update; at most 64 lie above one another."""
+    """Collects the pages of one update. A tree is at most 64 pages deep."""
 
     __slots__ = ("_height", "_reader", "_tree", "pages", "stale")
 
@@ -141,7 +142,7 @@ class _Update:
         self._tree = tree
 
     def changed(self, page: Page, changes: list[Change], prefix: bytes) -> Page:
-        """The page of a prefix after changes below it; stores the pages that lie below."""
+        """Returns the page of a prefix after changes below it, and collects the changed subpages."""
         digits = len(prefix)
         if len(changes) == 1:  # as in most pages of most updates
             groups = {slot_of(changes[0][0], digits): changes}
@@ -151,33 +152,33 @@ class _Update:
                 groups.setdefault(slot_of(change[0], digits), []).append(change)
         below = {}
         for slot, group in groups.items():
-            before = page.subtrees[WIDTH + slot]
-            below[slot] = self._subtree(before, group, prefix + _DIGITS[slot])
+            previous = page.subtrees[WIDTH + slot]
+            below[slot] = self._subtree(previous, group, prefix + _DIGITS[slot])
         return page.replaced(below)
 
-    def _subtree(self, before: Subtree, changes: list[Change], prefix: bytes) -> Subtree:
-        if len(before) == BRANCH_SIZE:
-            return self._branch(before, changes, prefix)
-        if before:
-            standing = leaf_path(before)
-            if not any(path == standing for path, _ in changes):
-                changes.append((standing, before))
+    def _subtree(self, previous: Subtree, changes: list[Change], prefix: bytes) -> Subtree:
+        if len(previous) == BRANCH_SIZE:
+            return self._branch(previous, changes, prefix)
+        if previous:
+            existing_path = leaf_path(previous)
+            if not any(path == existing_path for path, _ in changes):
+                changes.append((existing_path, previous))
         if len(changes) == 1:
             return changes[0][1]
         return self._stored(self.changed(EMPTY_PAGE, changes, prefix), prefix)
 
-    def _branch(self, before: Subtree, changes: list[Change], prefix: bytes) -> Subtree:
-        key = PageKey(int.from_bytes(before[32:], "big"), prefix, self._tree)
-        expected = before[:32]
+    def _branch(self, previous: Subtree, changes: list[Change], prefix: bytes) -> Subtree:
+        key = PageKey(int.from_bytes(previous[32:], "big"), prefix, self._tree)
+        expected = previous[:32]
         page = self.changed(load_page(self._reader, key, expected), changes, prefix)
         if page.hash == expected:
-            return before
+            return previous
         self.stale.append(key)
         return self._stored(page, prefix)
 
     def _stored(self, page: Page, prefix: bytes) -> Subtree:
         root = page.subtrees[1]
         if len(root) != INNER_SIZE:
-            return root  # it has one leaf or none and stands in the page above
+            return root  # it has at most one leaf, so it is stored in the page above
         self.pages[PageKey(self._height, prefix, self._tree)] = page
         return root + self._height.to_bytes(8, "big")

@@ -1,4 +1,4 @@
-"""What the state tree, and each twin's own, is made of: leaves, branches, and stored pages.
+"""The parts of the state tree and of each twin's tree: leaves, branches and stored pages.
 
 The tree is binary and hashed as such: ``docs/formats``, "State tree" defines it without a word of
 pages. A page only holds four levels of it together, because a database reads and writes one record
@@ -30,9 +30,9 @@ from twinledger.ledger.errors import Code, LedgerError
 EMPTY: Final = domains.ZERO_HASH
 """The hash of a subtree without leaves."""
 LEVELS: Final = 4
-"""Of a page, each one bit of a path."""
+"""The levels in a page; each consumes one bit of a path."""
 WIDTH: Final = 1 << LEVELS
-"""The subtrees below a page."""
+"""The number of subtrees below a page."""
 
 Subtree: TypeAlias = bytes
 NO_LEAVES: Final[Subtree] = b""
@@ -53,20 +53,20 @@ class Branch(NamedTuple):
     height: int
 
     def pack(self) -> Subtree:
-        """The branch as it stands in the page above."""
+        """Returns the branch as it is stored in the page above."""
         return self.hash + self.height.to_bytes(8, "big")
 
 
 class PageKey(NamedTuple):
-    """Where a page is stored: which block wrote it, its path, and of which tree it is.
+    """The storage key of a page: the block that wrote it, its path, and its tree.
 
-    Pages are named by height and not by content, so that a page that comes back is another page
-    and the older one can be pruned without asking who else needs it.
+    Pages are named by height and not by content. So a page whose content recurs is another page,
+    and the older one can be pruned without counting references.
 
     Attributes:
-        height: The block's.
+        height: The height of the block that wrote it.
         prefix: The path to the page, in hexadecimal digits.
-        tree: The id of the twin whose own tree it is; empty for the state tree.
+        tree: The id of the twin whose tree it belongs to; empty for the state tree.
     """
 
     height: int
@@ -75,18 +75,18 @@ class PageKey(NamedTuple):
 
     @property
     def shown(self) -> str:
-        """The page as a person is told of it."""
+        """A description of the page for error messages."""
         tree = f"twin {self.tree.decode()}" if self.tree else "the state tree"
         return f"{tree}'s page '{self.prefix.decode()}' of height {self.height}"
 
 
 def path_of(key: bytes) -> bytes:
-    """The 256 turns, left for 0, that lead from the root to a key of the state."""
+    """Returns the 256 turns, left for 0, that lead from the root to a key of the state."""
     return sha256(domains.STATE_PATH + key).digest()
 
 
 def hash_value(value: bytes) -> bytes:
-    """What a leaf tells of its value."""
+    """Returns the hash by which a leaf commits to its value."""
     return sha256(domains.STATE_VALUE + value).digest()
 
 
@@ -96,7 +96,7 @@ def leaf_hash(path: bytes, value_hash: bytes) -> bytes:
 
 
 def node_hash(left: bytes, right: bytes) -> bytes:
-    """The hash of a subtree with two leaves or more, of its halves' hashes."""
+    """Returns the hash of a subtree with two leaves or more, from the hashes of its halves."""
     return sha256(domains.STATE_NODE + left + right).digest()
 
 
@@ -111,7 +111,7 @@ def leaf_path(leaf: Subtree) -> bytes:
 
 
 def _alone(left: Subtree, right: Subtree) -> Subtree:
-    """The subtree of two halves of which one is empty; a leaf that is alone in it stands for it."""
+    """Returns the subtree of two halves of which one is empty; a lone leaf replaces its parent."""
     one = left or right
     if not one or len(one) == LEAF_SIZE:
         return one
@@ -119,7 +119,7 @@ def _alone(left: Subtree, right: Subtree) -> Subtree:
 
 
 def _nodes_above(slots: Collection[int]) -> Iterable[int]:
-    """The places of a page that lie above slots, halves before what they are halves of."""
+    """Returns the positions in a page above these slots, children before their parents."""
     if len(slots) == 1:
         return _ABOVE[next(iter(slots))]
     return sorted({node for slot in slots for node in _ABOVE[slot]}, reverse=True)
@@ -130,8 +130,8 @@ class Page:
     """Four levels of the tree.
 
     Attributes:
-        subtrees: As in a heap: 1 is the page's own, n's halves are 2 n and 2 n + 1, and from 16 on
-            stand the subtrees below the page. 0 is not used.
+        subtrees: As in a heap: 1 is the page's root, n's children are 2 n and 2 n + 1, and the
+            subtrees below the page start at 16. 0 is not used.
     """
 
     subtrees: tuple[Subtree, ...]
@@ -164,10 +164,10 @@ class Page:
         return self.replaced(below) if below else self
 
     def encode(self) -> bytes:
-        """The page as it is stored: 16 sizes, and what cannot be hashed again from the rest."""
+        """Returns the stored form: 16 sizes, then the bytes that cannot be recomputed."""
         below = self.subtrees[WIDTH:]
-        kept = [subtree[32:] if len(subtree) == LEAF_SIZE else subtree for subtree in below]
-        return bytes(map(len, below)) + b"".join(kept)
+        stored = [subtree[32:] if len(subtree) == LEAF_SIZE else subtree for subtree in below]
+        return bytes(map(len, below)) + b"".join(stored)
 
     @classmethod
     def decode(cls, raw: bytes) -> Page:
@@ -177,23 +177,23 @@ class Page:
             LedgerError: MALFORMED, when it is no page.
         """
         sizes = raw[:WIDTH]
-        kept = 64 * sizes.count(LEAF_SIZE) + BRANCH_SIZE * sizes.count(BRANCH_SIZE)
-        known = sizes.count(LEAF_SIZE) + sizes.count(BRANCH_SIZE) + sizes.count(0)
-        if known != WIDTH or len(raw) != WIDTH + kept:
+        stored_size = 64 * sizes.count(LEAF_SIZE) + BRANCH_SIZE * sizes.count(BRANCH_SIZE)
+        valid_slots = sizes.count(LEAF_SIZE) + sizes.count(BRANCH_SIZE) + sizes.count(0)
+        if valid_slots != WIDTH or len(raw) != WIDTH + stored_size:
             raise LedgerError(Code.MALFORMED, "a page of the state tree has another size")
         return EMPTY_PAGE.replaced(_read_slots(raw))
 
 
 def _read_slots(raw: bytes) -> dict[int, Subtree]:
     below: dict[int, Subtree] = {}
-    at = WIDTH
+    offset = WIDTH
     for slot in range(WIDTH):
         if raw[slot] == LEAF_SIZE:
-            below[slot] = make_leaf(raw[at : at + 32], raw[at + 32 : at + 64])
-            at += 64
+            below[slot] = make_leaf(raw[offset : offset + 32], raw[offset + 32 : offset + 64])
+            offset += 64
         elif raw[slot] == BRANCH_SIZE:
-            below[slot] = raw[at : at + BRANCH_SIZE]
-            at += BRANCH_SIZE
+            below[slot] = raw[offset : offset + BRANCH_SIZE]
+            offset += BRANCH_SIZE
     return below
 
 

@@ -47,7 +47,7 @@ _SECTIONS: dict[int, Section] = {
 
 
 class ChangeKind(Enum):
-    """What happens to a property."""
+    """The kinds of change to a property."""
 
     SET = "set"
     DELETE = "delete"
@@ -95,7 +95,7 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     if find_twin(state, twin_id) is not None:
         raise LedgerError(Code.TWIN_EXISTS, twin_id)
     unborn = Twin(twin_id, operation.model, owner, 0, ZERO_HASH, False, None, 0, EMPTY, 0)
-    count = _grown(unborn, operation, state, context)
+    count = _change_properties(unborn, operation, state, context)
     return store_update(state, unborn, context, EventKind.TWIN_CREATED, count)
 
 
@@ -134,7 +134,7 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
     paths = [f"{change.section.value}/{change.path}" for change in operation.changes]
     guard(state, twin, context).require(context.authors, Permission.WRITE, paths)
     check_version(twin, operation.expected_version)
-    count = _grown(twin, operation, state, context)
+    count = _change_properties(twin, operation, state, context)
     return store_update(state, twin, context, EventKind.TWIN_UPDATED, count)
 
 
@@ -206,12 +206,13 @@ def _read_amount(message: Any, limits: Limits) -> CanonicalValue:
     return amount
 
 
-def _grown(
+def _change_properties(
     twin: Twin, operation: CreateTwin | UpdateTwin, state: StateDraft, context: Context
 ) -> int:
-    """Makes the changes, and returns how many properties the twin has then.
+    """Applies the changes and returns the twin's new number of properties.
 
-    Who has more than the limit, since a vote lowered it, may have as many but not more.
+    A twin that is over the limit because a vote lowered it may keep its properties, but not gain
+    any.
     """
     changes, observed_at_us = operation.changes, operation.observed_at_us
     grown = _apply_changes(state, twin.twin_id, changes, context, observed_at_us)
@@ -228,17 +229,7 @@ def _apply_changes(
     context: Context,
     observed_at_us: int | None,
 ) -> int:
-    """Makes the changes in their order.
-
-    Args:
-        state: Where the twin's properties are.
-        twin_id: The twin.
-        changes: What the operation asks for.
-        context: Where the operation stands.
-        observed_at_us: The device's time, when it was stated.
-
-    Returns:
-        By how many the twin's properties grew.
+    """Applies the changes in order and returns by how many the twin's properties grew.
 
     Raises:
         LedgerError: PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE or INCREMENT_OVERFLOW.
@@ -247,15 +238,15 @@ def _apply_changes(
     grown = 0
     for change in changes:
         key = state_keys.property_key(twin_id, change.section, change.path)
-        before = state.get(key)
+        previous = state.get(key)
         if change.kind is ChangeKind.DELETE:
-            if before is None:
+            if previous is None:
                 raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{twin_id} {change.path}")
             state.delete(key)
             tallies.remove_property(state, key)
             grown -= 1
             continue
-        if before is None:
+        if previous is None:
             tallies.add_property(state, key)
             grown += 1
         salt = leaf_salt(
@@ -263,14 +254,14 @@ def _apply_changes(
             context.operation_index,
             state_keys.property_leaf_key(change.section, change.path),
         )
-        state.put(key, encode_property(_new_value(change, before), origin, salt))
+        state.put(key, encode_property(_new_value(change, previous), origin, salt))
     return grown
 
 
-def _new_value(change: Change, before: bytes | None) -> CanonicalValue:
-    if change.kind is ChangeKind.SET or before is None:
+def _new_value(change: Change, previous: bytes | None) -> CanonicalValue:
+    if change.kind is ChangeKind.SET or previous is None:
         return change.value  # an absent property counts as 0, so the sum is the amount
-    return _sum(property_number(before), change)
+    return _sum(property_number(previous), change)
 
 
 def _sum(current: float | None, change: Change) -> CanonicalValue:

@@ -1,6 +1,6 @@
-"""What the operations about a twin's policy and its owner do. Checks come first, then the change.
+"""Operations on a twin's policy and owner: access rules, sign-offs and transfer.
 
-A retired twin's policy may still change: who reads it matters for as long as it is kept.
+A retired twin's policy may still change, because the twin can still be read.
 """
 
 from __future__ import annotations
@@ -49,8 +49,7 @@ class PutAccessRule:
 
 
 def _read_put_rule(message: operation_pb2.PutAccessRule, limits: Limits) -> PutAccessRule:
-    """Raises BAD_TWIN_ID, BAD_POLICY_PATH, BAD_SUBJECT or BAD_RULE."""
-    return PutAccessRule(*_about(message), read_rule(message.rule, limits))
+    return PutAccessRule(*_read_twin_fields(message), read_rule(message.rule, limits))
 
 
 def put_rule(state: StateDraft, operation: PutAccessRule, context: Context) -> Event:
@@ -74,7 +73,7 @@ def _disclose_put_rule(
 
 @dataclass(frozen=True, slots=True)
 class DeleteAccessRule:
-    """Takes a rule out of a twin's policy."""
+    """Removes a rule from a twin's policy."""
 
     twin_id: TwinId
     expected_version: int | None
@@ -85,9 +84,8 @@ class DeleteAccessRule:
 
 
 def _read_delete_rule(message: operation_pb2.DeleteAccessRule, _limits: Limits) -> DeleteAccessRule:
-    """Raises BAD_TWIN_ID, BAD_POLICY_PATH, BAD_SUBJECT or BAD_RULE."""
     return DeleteAccessRule(
-        *_about(message),
+        *_read_twin_fields(message),
         read_path(message.path, MOST_PATH_DEPTH),
         Subject.parse(message.subject),
         read_effect(message.effect),
@@ -95,7 +93,7 @@ def _read_delete_rule(message: operation_pb2.DeleteAccessRule, _limits: Limits) 
 
 
 def delete_rule(state: StateDraft, operation: DeleteAccessRule, context: Context) -> Event:
-    """Takes a rule out of a twin's policy.
+    """Removes a rule from a twin's policy.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
@@ -118,7 +116,7 @@ def _disclose_delete_rule(
 
 @dataclass(frozen=True, slots=True)
 class PutSignOff:
-    """Demands several signatures for a part of a twin."""
+    """Requires several signatures for a part of a twin."""
 
     twin_id: TwinId
     expected_version: int | None
@@ -127,19 +125,18 @@ class PutSignOff:
 
 
 def _read_put_sign_off(message: operation_pb2.PutSignOff, limits: Limits) -> PutSignOff:
-    """Raises BAD_TWIN_ID, BAD_POLICY_PATH, BAD_SUBJECT, BAD_RULE or BAD_SIGN_OFF."""
-    return PutSignOff(*_about(message), read_sign_off(message.sign_off, limits))
+    return PutSignOff(*_read_twin_fields(message), read_sign_off(message.sign_off, limits))
 
 
 def put_sign_off(state: StateDraft, operation: PutSignOff, context: Context) -> Event:
-    """Demands several signatures for a part of a twin.
+    """Requires several signatures for a part of a twin.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             TOO_MANY_RULES.
     """
     twin, access = _administered(state, operation, operation.sign_off.path, context)
-    _require_old(access, operation.sign_off.path, context)
+    _require_existing_sign_off(access, operation.sign_off.path, context)
     policy = _bounded(access.policy.with_sign_off(operation.sign_off), context.limits)
     return _store(state, twin, policy, context)
 
@@ -155,7 +152,7 @@ def _disclose_put_sign_off(
 
 @dataclass(frozen=True, slots=True)
 class DeleteSignOff:
-    """Demands them no more."""
+    """Removes a sign-off."""
 
     twin_id: TwinId
     expected_version: int | None
@@ -164,12 +161,11 @@ class DeleteSignOff:
 
 
 def _read_delete_sign_off(message: operation_pb2.DeleteSignOff, _limits: Limits) -> DeleteSignOff:
-    """Raises BAD_TWIN_ID or BAD_POLICY_PATH."""
-    return DeleteSignOff(*_about(message), read_path(message.path, MOST_PATH_DEPTH))
+    return DeleteSignOff(*_read_twin_fields(message), read_path(message.path, MOST_PATH_DEPTH))
 
 
 def delete_sign_off(state: StateDraft, operation: DeleteSignOff, context: Context) -> Event:
-    """Lifts a sign-off.
+    """Removes a sign-off.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
@@ -178,7 +174,7 @@ def delete_sign_off(state: StateDraft, operation: DeleteSignOff, context: Contex
     twin, access = _administered(state, operation, operation.path, context)
     if access.policy.sign_off(operation.path) is None:
         raise LedgerError(Code.RULE_NOT_FOUND, f"no sign-off at {operation.path or 'the twin'}")
-    _require_old(access, operation.path, context)
+    _require_existing_sign_off(access, operation.path, context)
     return _store(state, twin, access.policy.without_sign_off(operation.path), context)
 
 
@@ -200,8 +196,7 @@ class TransferTwin:
 
 
 def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> TransferTwin:
-    """Raises BAD_TWIN_ID or BAD_MEMBER."""
-    return TransferTwin(*_about(message), names.member(message.new_owner))
+    return TransferTwin(*_read_twin_fields(message), names.member(message.new_owner))
 
 
 def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Event:
@@ -223,8 +218,8 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
 
 
-def _about(message: Any) -> tuple[TwinId, int | None, int | None]:
-    """What every operation on a twin begins with: its id, the version expected, when seen."""
+def _read_twin_fields(message: Any) -> tuple[TwinId, int | None, int | None]:
+    """Reads the fields that these operations share: twin id, expected version, time observed."""
     return (
         names.twin_id(message.twin_id),
         optional(message, "expected_version"),
@@ -238,7 +233,7 @@ def _administered(
     path: PolicyPath,
     context: Context,
 ) -> tuple[Twin, Access]:
-    """The twin and its policy, less what has expired, when the authors administer the path."""
+    """Checks that the authors administer the path; returns the twin and its unexpired rules."""
     twin = load_twin(state, operation.twin_id)
     access = guard(state, twin, context)
     access.require(context.authors, Permission.ADMINISTER, (path,))
@@ -246,18 +241,18 @@ def _administered(
     return twin, replace(access, policy=access.policy.without_expired(context.time_us))
 
 
-def _require_old(access: Access, path: PolicyPath, context: Context) -> None:
-    """A sign-off guards itself, or whoever it binds would lift it first."""
+def _require_existing_sign_off(access: Access, path: PolicyPath, context: Context) -> None:
+    """Requires the signatures of an existing sign-off, or a party could simply remove it."""
     old = access.policy.sign_off(path)
     if old is not None:
         require_signed(old, context.authors)
 
 
 def _bounded(policy: Policy, limits: Limits) -> Policy:
-    """Refuses what is put into a policy that is full. Whatever the limits, things can go."""
-    most = limits.max_policy_rules
-    if policy.size > most or len(policy.encode()) > most * RULE_BYTES:
-        raise LedgerError(Code.TOO_MANY_RULES, f"at most {most}, and {most * RULE_BYTES} bytes")
+    """Returns the policy, or raises TOO_MANY_RULES. Removals skip this check, so they always work."""
+    limit = limits.max_policy_rules
+    if policy.size > limit or len(policy.encode()) > limit * RULE_BYTES:
+        raise LedgerError(Code.TOO_MANY_RULES, f"at most {limit}, and {limit * RULE_BYTES} bytes")
     return policy
 
 

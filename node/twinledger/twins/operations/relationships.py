@@ -48,13 +48,13 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
             VERSION_MISMATCH, RELATIONSHIP_EXISTS or TOO_MANY_RELATIONSHIPS.
     """
     source = load_active_twin(state, operation.source_id)
-    key = _may_relate(state, source, operation, context)
+    key = _check_relate(state, source, operation, context)
     load_active_twin(state, operation.target_id)
     if state.get(key) is not None:
         raise LedgerError(Code.RELATIONSHIP_EXISTS, _described(operation))
-    most, maker = context.limits.max_relationships, context.first_member
-    if count_relationship(state, operation.source_id, operation.target_id, maker, 1) > most:
-        raise LedgerError(Code.TOO_MANY_RELATIONSHIPS, f"at most {most}")
+    limit, maker = context.limits.max_relationships, context.first_member
+    if count_relationship(state, operation.source_id, operation.target_id, maker, 1) > limit:
+        raise LedgerError(Code.TOO_MANY_RELATIONSHIPS, f"at most {limit}")
     salt = leaf_salt(
         context.salt,
         context.operation_index,
@@ -82,14 +82,14 @@ def _read_unrelate(message: operation_pb2.Unrelate, _limits: Limits) -> Unrelate
 
 
 def unrelate(state: StateDraft, operation: Unrelate, context: Context) -> Event:
-    """Removes a relationship, also of a retired twin: its target has room for only so many.
+    """Removes a relationship, even of a retired twin, to free room at its target.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             RELATIONSHIP_NOT_FOUND.
     """
     source = load_twin(state, operation.source_id)
-    key = _may_relate(state, source, operation, context)
+    key = _check_relate(state, source, operation, context)
     raw = state.get(key)
     if raw is None:
         raise LedgerError(Code.RELATIONSHIP_NOT_FOUND, _described(operation))
@@ -111,10 +111,10 @@ def _read_relationship(
     )
 
 
-def _may_relate(
+def _check_relate(
     state: StateDraft, source: Twin, operation: Relate | Unrelate, context: Context
 ) -> bytes:
-    """Lets pass whoever may relate the source so; the relationship's key."""
+    """Checks the authors' permission and the source's version; returns the relationship's key."""
     path = f"{RELATIONSHIPS}/{operation.name}/{operation.target_id}"
     guard(state, source, context).require(context.authors, Permission.RELATE, (path,))
     check_version(source, operation.expected_version)
