@@ -73,7 +73,7 @@ class OwnState:
         return result
 
     def get(self, key: bytes) -> bytes | None:
-        """The value at a key, or None when there is none."""
+        """Returns the value at a key, or None when there is none."""
         try:
             return self._reader.get(key)
         except Exception as error:
@@ -89,7 +89,7 @@ class OwnState:
             raise
 
     def seen(self, transaction_id: TransactionId) -> bool:
-        """Whether a block up to the parent used up this id."""
+        """Returns whether a block up to the parent used up this id."""
         try:
             return self._reader.seen(transaction_id)
         except Exception as error:

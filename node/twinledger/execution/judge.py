@@ -85,7 +85,7 @@ class BlockJudge:
         if refusal is not None:
             self._refused(index, transaction.id, refusal, len(events))
             return Receipt(transaction.id, Outcome.REJECTED, ())
-        self.draft.take(draft)
+        self.draft.merge(draft)
         self.updates += _updates(index, events)
         return Receipt(transaction.id, Outcome.COMMITTED, tuple(events))
 

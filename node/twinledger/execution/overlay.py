@@ -32,7 +32,7 @@ class Overlay:
         return self._tallies
 
     def get(self, key: bytes) -> bytes | None:
-        """The value at a key as changed here, or else in the base."""
+        """Returns the value at a key as changed here, or else in the base."""
         if key in self._changes:
             return self._changes[key]
         return self._base.get(key)
@@ -55,7 +55,7 @@ class Overlay:
         counted = self._tallies[key] = self.tally(key) + by
         return counted
 
-    def take(self, above: Overlay) -> None:
+    def merge(self, above: Overlay) -> None:
         """Merges the changes of an overlay that is on top of this one."""
         self._changes.update(above.changes)
         self._tallies.update(above.tallies)

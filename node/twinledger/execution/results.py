@@ -115,7 +115,7 @@ class Parent:
 
     @classmethod
     def of(cls, header: BlockHeader) -> Parent:
-        """The parent that a header describes."""
+        """Returns the parent that a header describes."""
         return cls(
             header.height,
             header.hash(),

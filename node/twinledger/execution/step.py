@@ -135,7 +135,7 @@ def _open_epoch(
     if isinstance(opened, LedgerError):
         judge.note_fault(b"", opened)
         return
-    judge.draft.take(above)
+    judge.draft.merge(above)
 
 
 def _seal(

@@ -21,7 +21,7 @@ _AUTHOR: Final = 10
 
 
 def work_of(transaction: Transaction) -> int:
-    """The most that executing a transaction costs."""
+    """Returns the most that executing a transaction costs."""
     authors = len(transaction.authors)
     work = _TRANSACTION + _AUTHOR * authors * (1 + len(transaction.operations))
     for kind, operation in transaction.operations:

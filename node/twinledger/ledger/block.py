@@ -30,7 +30,7 @@ class BlockBody:
     transactions: tuple[bytes, ...]
 
     def encode(self) -> bytes:
-        """The payload for the log entry."""
+        """Returns the payload for the log entry."""
         return encode_body(self.time_us, self.transactions)
 
     @classmethod

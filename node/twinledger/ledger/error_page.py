@@ -9,16 +9,16 @@ from twinledger.ledger.catalogue.entry import Entry
 _HEAD = """# Errors
 
 Every refusal carries a stable code: in the details of a gRPC error, in a receipt, in the output of
-every command with `--json`. Codes are never renamed. What follows the sentence, in the particular
-case, is cut off after 512 bytes where a call is answered with it. This page is written from the
-table in `twinledger.ledger.catalogue`; a test holds it to that:
+every command with `--json`. Codes are never renamed. A detail may follow the sentence; in the
+answer to a call it is cut off after 512 bytes. This page is generated from the table in
+`twinledger.ledger.catalogue`, and a test checks that it is up to date:
 
     python -m twinledger.ledger.error_page > docs/errors.md
 """
 
 
 def render() -> str:
-    """The catalogue as the text of ``docs/errors.md``."""
+    """Returns the catalogue as the text of ``docs/errors.md``."""
     return "\n".join([_HEAD, *(_render_section(*section) for section in SECTIONS.items())])
 
 

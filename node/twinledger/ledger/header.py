@@ -41,7 +41,7 @@ class BlockHeader:
     consortium_hash: bytes
 
     def encode(self) -> bytes:
-        """The header's bytes."""
+        """Returns the header's bytes."""
         return _LAYOUT.pack(
             FORMAT,
             self.height,
@@ -55,7 +55,7 @@ class BlockHeader:
         )
 
     def hash(self) -> bytes:
-        """The hash that names the block."""
+        """Returns the hash that names the block."""
         return header_hash(self.encode())
 
     @classmethod
@@ -74,5 +74,5 @@ class BlockHeader:
 
 
 def header_hash(raw: bytes) -> bytes:
-    """The hash of a header's bytes."""
+    """Returns the hash of a header's bytes."""
     return domains.domain_hash(domains.HEADER, raw)

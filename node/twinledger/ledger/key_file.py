@@ -78,7 +78,7 @@ class StoredKey:
         return f"StoredKey({self.purpose}, {self.name}, public_key={self.public_key.hex()})"
 
     def encode(self) -> str:
-        """The file's text."""
+        """Returns the file's text."""
         fields = {
             "purpose": self.purpose.value,
             "name": self.name,

@@ -30,7 +30,7 @@ class MessageSigner(Protocol):
         ...
 
     def sign(self, message: bytes) -> bytes:
-        """The 64-byte signature of a message (RFC 8032, the plain one)."""
+        """Returns the 64-byte signature of a message (RFC 8032, the plain one)."""
         ...
 
 
@@ -42,7 +42,7 @@ class SigningKey:
 
     @classmethod
     def generate(cls) -> SigningKey:
-        """A new random key."""
+        """Returns a new random key."""
         return cls(nacl.signing.SigningKey.generate())
 
     @classmethod
@@ -63,7 +63,7 @@ class SigningKey:
         return bytes(self._key.verify_key)
 
     def sign(self, message: bytes) -> bytes:
-        """The 64-byte signature of a message (RFC 8032, the plain one)."""
+        """Returns the 64-byte signature of a message (RFC 8032, the plain one)."""
         return self._key.sign(message).signature
 
     def __repr__(self) -> str:

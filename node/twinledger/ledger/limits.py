@@ -70,7 +70,7 @@ RANGES: dict[str, tuple[int, int]] = {
     "max_clock_lead_us": (1_000_000, 60_000_000),
 }
 
-MOST_PATH_DEPTH: Final = RANGES["max_path_depth"][1]
+PATH_DEPTH_MAX: Final = RANGES["max_path_depth"][1]
 """The depth allowed in deletions: lowering the limit must not make a deeper path undeletable."""
 
 

@@ -59,7 +59,7 @@ def model(text: str) -> str:
 
 
 def is_name(text: str) -> bool:
-    """Whether a text may name a member, an identity within its member, or a node."""
+    """Returns whether a text may name a member, an identity within its member, or a node."""
     return _NAME.fullmatch(text) is not None
 
 
@@ -72,7 +72,7 @@ def is_node_of(node_id: str, member: str) -> bool:
 
 
 def owner_of(node_id: str) -> str:
-    """The name of the member whose node has this id."""
+    """Returns the name of the member whose node has this id."""
     return node_id.rpartition("-")[0]
 
 
@@ -91,7 +91,7 @@ def identity(text: str) -> IdentityName:
 
 
 def member_of(identity_name: IdentityName) -> MemberName:
-    """The member that an identity belongs to."""
+    """Returns the member that an identity belongs to."""
     return MemberName(identity_name.partition("/")[0])
 
 
@@ -112,7 +112,7 @@ def relationship(text: str) -> RelationshipName:
 
 
 def is_address(text: str) -> bool:
-    """Whether a text is a host:port that could be dialled."""
+    """Returns whether a text is a host:port that could be dialled."""
     match = _ADDRESS.fullmatch(text)
     return match is not None and len(match[1]) <= _MAX_HOST and int(match[2]) <= _MAX_PORT
 

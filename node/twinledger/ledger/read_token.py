@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Final
 
 from twinledger.ledger import domains, keys, names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.wire import read_message
 from twinledger.v1.read_token_pb2 import ReadToken as WireToken
@@ -28,14 +29,6 @@ BOOTSTRAP_METHOD: Final = "/twinledger.v1.ConsortiumService/GetConsortium"
 
 TILES_METHOD: Final = "/tiles"
 """The method name in tokens for reading the history tree over HTTP."""
-
-
-class Signs(Protocol):
-    """A signer: a key in memory, or one that never leaves its device."""
-
-    def sign(self, message: bytes) -> bytes:
-        """The 64-byte signature of a message."""
-        ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +114,7 @@ class ReadToken:
 
 
 def make_token(
-    signer: Signs, identity: str, chain_id: bytes, node: str, method: str, now_us: int
+    signer: MessageSigner, identity: str, chain_id: bytes, node: str, method: str, now_us: int
 ) -> bytes:
     """Returns a token that is valid for a minute.
 

@@ -95,7 +95,7 @@ class Receipt:
         return self.outcome is not Outcome.NOT_CONSUMED
 
     def encode(self) -> bytes:
-        """The canonical receipt."""
+        """Returns the canonical receipt."""
         events: CanonicalValue = [[str(e.kind), e.subject, e.version] for e in self.events]
         return encode([FORMAT, self.transaction_id, str(self.outcome), events])
 
@@ -140,7 +140,7 @@ class Refusal:
 
 
 def encode_refusals(refusals: Iterable[Refusal]) -> bytes:
-    """The refusals of a block as a canonical value."""
+    """Returns the refusals of a block as a canonical value."""
     return encode(
         [
             [

@@ -15,7 +15,7 @@ class StateView(Protocol):
     """Reads the agreed state at one height."""
 
     def get(self, key: bytes) -> bytes | None:
-        """The value at a key, or None when there is none."""
+        """Returns the value at a key, or None when there is none."""
         ...
 
 

@@ -40,7 +40,7 @@ class Signer:
 
 
 def transaction_id(body: bytes) -> TransactionId:
-    """The id of a transaction with this body."""
+    """Returns the id of a transaction with this body."""
     return TransactionId(domains.domain_hash(domains.TRANSACTION, body))
 
 

@@ -15,7 +15,7 @@ from typing import Final
 from twinledger.consensus import Entry, Index, NodeId, Persist
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import is_name, shown
+from twinledger.ledger.names import excerpt, is_name
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid, check_follows
 from twinledger.storage.disk.failure import os_failure
 from twinledger.storage.disk.room import RESERVE_BYTES
@@ -99,7 +99,7 @@ def restore_backup(
     if not (backup / "blocks").is_dir():
         raise backup_invalid(f"{backup} has a genesis.json, but no folder of blocks")
     if not is_name(node_id):
-        raise LedgerError(Code.CONFIG_INVALID, f"{shown(node_id)} can name no node")
+        raise LedgerError(Code.CONFIG_INVALID, f"{excerpt(node_id)} can name no node")
     if any(node.node_id == node_id for _, node in Genesis.parse(genesis).nodes):
         raise LedgerError(
             Code.CONFIG_INVALID, f"{node_id} is a node of the genesis file; a backup needs a new id"

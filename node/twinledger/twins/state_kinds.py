@@ -31,7 +31,7 @@ from twinledger.consortium.storing import decode_endorsement
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError, invariant
-from twinledger.ledger.limits import MOST_PATH_DEPTH
+from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, Section, TwinId
 from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
 from twinledger.twins import tallies
@@ -176,7 +176,7 @@ PROPERTY: Final = TwinLeafKind(
     name="property",
     plural="properties",
     form=PROPERTY_FORM,
-    check_name=lambda path: names.path(path, MOST_PATH_DEPTH),
+    check_name=lambda path: names.path(path, PATH_DEPTH_MAX),
     sections=tuple([f"{section.value}/".encode() for section in Section]),
     count=lambda state, key, _: tallies.add_property(state, key),
 )

@@ -42,7 +42,7 @@ class OverlayModel(RuleBasedStateMachine):
 
     @rule()
     def commit(self) -> None:
-        self.block.take(self.transaction)
+        self.block.merge(self.transaction)
         self.after_block, self.counted_before = self.after_transaction, self.counted
         self.start_transaction()
 

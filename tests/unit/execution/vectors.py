@@ -37,7 +37,7 @@ from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.read_token import ReadToken, make_token
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import sign
-from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_prover import prove
@@ -216,7 +216,7 @@ def history_tree(blocks: list[dict[str, Any]]) -> dict[str, Any]:
             {
                 "index": index,
                 "size": size,
-                "proof": encode_way(inclusion_proof(tree, index, size)).hex(),
+                "proof": encode_path(inclusion_proof(tree, index, size)).hex(),
             }
             for index in range(size)
         ],
@@ -224,7 +224,7 @@ def history_tree(blocks: list[dict[str, Any]]) -> dict[str, Any]:
             {
                 "first": first,
                 "second": size,
-                "proof": encode_way(consistency_proof(tree, first, size)).hex(),
+                "proof": encode_path(consistency_proof(tree, first, size)).hex(),
             }
             for first in range(1, size + 1)
         ],

@@ -113,8 +113,8 @@ def forged_from(made: Evidence) -> list[Evidence]:
         replace(made, root_within=bytes(32)),
         replace(made, root_within=b""),
         replace(made, root_within=smaller.checkpoint.root),
-        replace(made, way=(*made.way, bytes(32))),
-        replace(made, way=(bytes(32),) * 64),
+        replace(made, path=(*made.path, bytes(32))),
+        replace(made, path=(bytes(32),) * 64),
     ]
 
 

@@ -9,8 +9,8 @@ from tests.unit.ledger.trees import MemoryHistory
 from twinledger.ledger.errors import Code
 from twinledger.ledger.trees.history_proof import (
     MAX_HASHES,
-    decode_way,
-    encode_way,
+    decode_path,
+    encode_path,
     verify_consistency,
     verify_inclusion,
 )
@@ -110,22 +110,22 @@ CASES = [(0, 1), (0, 70), (69, 70), (63, 64), (64, 70), (36, 37)]
 
 @pytest.mark.parametrize(("index", "size"), CASES)
 def test_every_flipped_bit_of_an_inclusion_proof_is_refused(index: int, size: int):
-    raw = encode_way(inclusion_proof(TREE, index, size))
-    verify_inclusion(ROOTS[size], size, index, LEAVES[index], decode_way(raw))
+    raw = encode_path(inclusion_proof(TREE, index, size))
+    verify_inclusion(ROOTS[size], size, index, LEAVES[index], decode_path(raw))
     for wrong in [*flipped(raw), raw[:-32], raw + bytes(32), raw + raw]:
         if wrong != raw:
             with refused(Code.PROOF_INVALID):
-                verify_inclusion(ROOTS[size], size, index, LEAVES[index], decode_way(wrong))
+                verify_inclusion(ROOTS[size], size, index, LEAVES[index], decode_path(wrong))
 
 
 @pytest.mark.parametrize(("first", "second"), [(1, 2), (1, 70), (69, 70), (64, 70), (70, 70)])
 def test_every_flipped_bit_of_a_consistency_proof_is_refused(first: int, second: int):
-    raw = encode_way(consistency_proof(TREE, first, second))
-    verify_consistency(ROOTS[first], first, ROOTS[second], second, decode_way(raw))
+    raw = encode_path(consistency_proof(TREE, first, second))
+    verify_consistency(ROOTS[first], first, ROOTS[second], second, decode_path(raw))
     for wrong in [*flipped(raw), raw[:-32], raw + bytes(32), raw + bytes(64)]:
         if wrong != raw:
             with refused(Code.PROOF_INVALID):
-                verify_consistency(ROOTS[first], first, ROOTS[second], second, decode_way(wrong))
+                verify_consistency(ROOTS[first], first, ROOTS[second], second, decode_path(wrong))
 
 
 def flipped(raw: bytes) -> list[bytes]:
@@ -146,7 +146,7 @@ def test_any_numbers_and_hashes_are_refused_by_name(one: int, other: int, way: l
 @pytest.mark.parametrize("size", [1, 31, 33, 32 * MAX_HASHES + 32])
 def test_bytes_that_are_no_hashes_are_refused(size: int):
     with refused(Code.PROOF_INVALID):
-        decode_way(bytes(size))
+        decode_path(bytes(size))
 
 
 def test_a_block_adds_two_hashes_on_the_average_and_a_logarithm_at_most():

@@ -83,8 +83,8 @@ def test_an_identity_belongs_to_the_member_before_the_slash():
 
 
 def test_a_foreign_text_is_shown_in_ascii_and_short():
-    assert names.shown("é\n") == r"'\xe9\n'"
-    assert len(names.shown("x" * 10_000)) < 50
+    assert names.excerpt("é\n") == r"'\xe9\n'"
+    assert len(names.excerpt("x" * 10_000)) < 50
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
 
-from twinledger.ledger.trees.history_tree import Place, append
+from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.state_tree import Change, TreeUpdate, update, update_leaves
 from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
 
@@ -73,7 +73,7 @@ class MemoryPages:
 class MemoryHistory:
     """A history tree, and how often it was read."""
 
-    hashes: dict[Place, bytes] = field(default_factory=dict)
+    hashes: dict[SubtreeId, bytes] = field(default_factory=dict)
     size: int = 0
     reads: int = 0
 
@@ -85,11 +85,11 @@ class MemoryHistory:
         tree.reads = 0
         return tree
 
-    def history_hash(self, place: Place) -> bytes:
+    def history_hash(self, subtree: SubtreeId) -> bytes:
         self.reads += 1
-        return self.hashes[place]
+        return self.hashes[subtree]
 
-    def append(self, leaf: bytes) -> dict[Place, bytes]:
+    def append(self, leaf: bytes) -> dict[SubtreeId, bytes]:
         added = append(self, self.size, leaf)
         assert not added.keys() & self.hashes.keys()
         self.hashes |= added

@@ -14,7 +14,7 @@ from twinledger.consortium.witnesses import witness_set
 from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.endorsement import Endorsement
 from twinledger.ledger.heads.note import SignedNote
-from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import Bundle, ChangeProof
 from twinledger.proofs.checking.trust import TrustState
@@ -187,7 +187,7 @@ def test_a_change_that_too_few_known_witnesses_signed_is_refused(number: int):
     world = many_changes(5)
     bundle = Bundle.decode(proof(world))
     sizes = [0, *(size for size, _ in world.book.all_changes), world.size]
-    path = encode_way(world.consistency(sizes[number], sizes[number + 2])) if number else b""
+    path = encode_path(world.consistency(sizes[number], sizes[number + 2])) if number else b""
     included, head = [*bundle.changes[:number], *bundle.changes[number + 1 :]], bundle.head
     if number < len(included):
         included[number] = replace(included[number], consistency=path)

@@ -20,7 +20,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
 from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.ledger.trees.history_tree import inclusion_proof
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.proofs.block_paths import check_leaf, sides_of
@@ -136,7 +136,7 @@ def test_a_head_at_the_last_change_itself_is_not_shown_as_one_after_it():
     size = ledger.size
     change = ChangeProof(
         ledger.header_bytes(size - 1),
-        encode_way(ledger.inclusion(size - 1, size)),
+        encode_path(ledger.inclusion(size - 1, size)),
         ledger.consortium.encode(),
         ledger.certificate(size),
         b"",

@@ -29,8 +29,9 @@ from twinledger.execution.step import genesis_block
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import HeadSigner, cosign
+from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.heads.endorsement import Endorsement, endorse
+from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
@@ -82,7 +83,7 @@ class KeepingState(MemoryState):
         super().take(replace(execution, tree=replace(execution.tree, stale=())))
 
 
-def witness_key(node_id: str) -> HeadSigner:
+def witness_key(node_id: str) -> MessageSigner:
     return signer(f"{node_id} witness").key
 
 
@@ -106,7 +107,7 @@ class World(Chain):
         self.states: list[dict[bytes, bytes]] = []
         self.pruned_below = 0
         self._lost: dict[int, str] = {}
-        self._keys: dict[bytes, HeadSigner] = {}
+        self._keys: dict[bytes, MessageSigner] = {}
         self.endorsements: dict[bytes, Endorsement] = {}
         self._changes: list[tuple[int, bytes]] = []
         self._members: list[tuple[int, bytes]] = []
@@ -391,7 +392,7 @@ class World(Chain):
             signed.append(replace(made, endorsements=chain))
         return certify(witnesses, head, signed).encode()
 
-    def _key_of(self, witness: Witness) -> HeadSigner:
+    def _key_of(self, witness: Witness) -> MessageSigner:
         return self._keys.get(witness.public_key) or witness_key(witness.name.partition("/")[2])
 
     @property

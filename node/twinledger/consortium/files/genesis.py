@@ -135,7 +135,7 @@ class Genesis:
         admins = {str(admin.identity): admin.public_key for admin in self.admins}
         for line in self.signatures:
             if line.name not in admins:
-                raise LedgerError(Code.GENESIS_UNKNOWN_SIGNER, names.shown(line.name))
+                raise LedgerError(Code.GENESIS_UNKNOWN_SIGNER, names.excerpt(line.name))
             try:
                 keys.verify(admins[line.name], signed_bytes(self.chain_id), line.signature)
             except LedgerError:
@@ -171,7 +171,7 @@ def build(
     """
     for member in members:
         if len(member.nodes) != 1:
-            raise _JSON.refusal(f"member {names.shown(member.name)} needs exactly one node")
+            raise _JSON.refusal(f"member {names.excerpt(member.name)} needs exactly one node")
     raw = _draft_body(name, time_us, members, limits, rules)
     Genesis.parse(raw)
     return raw

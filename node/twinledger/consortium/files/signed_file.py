@@ -80,4 +80,4 @@ def _line(raw: bytes, code: Code) -> SignatureLine:
         line = SignatureLine(name.decode(), signature)
         if line.encode() == raw:
             return line
-    raise LedgerError(code, f"{names.shown(raw.decode(errors='replace'))} is no signature line")
+    raise LedgerError(code, f"{names.excerpt(raw.decode(errors='replace'))} is no signature line")

@@ -240,7 +240,7 @@ def _numbers(
 ) -> dict[str, int]:
     for name, value in changes:
         if name not in ranges:
-            raise LedgerError(Code.BAD_PROPOSAL, f"there is no rule or limit {names.shown(name)}")
+            raise LedgerError(Code.BAD_PROPOSAL, f"there is no rule or limit {names.excerpt(name)}")
         least, most = ranges[name]
         if not least <= value <= most:
             raise LedgerError(Code.BAD_PROPOSAL, f"{name} is from {least} to {most}")

@@ -6,7 +6,7 @@ from typing import Final
 
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.trees.history_tree import HistoryReader, Place, root
+from twinledger.ledger.trees.history_tree import HistoryReader, SubtreeId, root
 from twinledger.ledger.trees.merkle import leaf_hash, node_hash
 
 KEPT_ROOTS: Final = 4_096
@@ -47,7 +47,7 @@ def _right_edge(history: HistoryReader, size: int) -> list[tuple[int, bytes]]:
     edge, start = [], 0
     for level in reversed(range(size.bit_length())):
         if size >> level & 1:
-            edge.append((level, history.history_hash(Place(level, start >> level))))
+            edge.append((level, history.history_hash(SubtreeId(level, start >> level))))
             start += 1 << level
     return edge
 

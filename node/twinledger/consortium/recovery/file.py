@@ -111,7 +111,7 @@ class RecoveryFile:
         file = SignedFile.parse(raw, Code.RECOVERY_INVALID, MAX_BYTES)
         twice = doubled([line.name for line in file.lines])
         if twice is not None:
-            raise _JSON.refusal(f"{names.shown(twice)} has signed it twice")
+            raise _JSON.refusal(f"{names.excerpt(twice)} has signed it twice")
         content = _JSON.fields(_JSON.load(file.body), "the file", _FIELDS)
         if _JSON.whole(content["format"], "format", 0, INT_MAX) != FORMAT:
             raise _JSON.refusal(f"this version reads format {FORMAT}")

@@ -72,7 +72,7 @@ def signers(recovery: RecoveryFile, consortium: Consortium) -> frozenset[MemberN
         member = MemberName(line.name.partition("/")[0])
         public_key = _admin_keys(consortium, member).get(IdentityName(line.name))
         if public_key is None or member not in witnesses:
-            detail = f"{names.shown(line.name)} is no admin of a member that certified the fork"
+            detail = f"{names.excerpt(line.name)} is no admin of a member that certified the fork"
             raise LedgerError(Code.RECOVERY_SIGNER, detail)
         if member in members:
             raise LedgerError(Code.RECOVERY_SIGNER, f"two admins of {member} signed")

@@ -1,7 +1,11 @@
-"""What every code means, what to do next, and how it travels over gRPC.
+"""The catalogue of errors: for every code its message, the next step and its gRPC status.
 
 The one table behind ``LedgerError.message``, the services' status codes and ``docs/errors.md``;
 each module here holds one of its sections.
+
+A new error needs its name in ``codes`` and its entry in a section. Then regenerate the page with
+``python -m twinledger.ledger.error_page > docs/errors.md``. An operation may raise only the codes
+in `REJECTIONS`; any other becomes EXECUTION_FAULT.
 """
 
 from twinledger.ledger.catalogue.admission import ADMISSION
@@ -37,4 +41,4 @@ CATALOGUE: dict[Code, Entry] = {
 }
 
 REJECTIONS: frozenset[Code] = frozenset([*TRANSACTION, *TWINS, *IDENTITIES, *GOVERNANCE])
-"""What a transaction can earn by itself: the outcomes of receipts, besides COMMITTED."""
+"""The codes with which execution refuses a transaction because of its content."""

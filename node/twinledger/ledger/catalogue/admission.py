@@ -1,11 +1,11 @@
-"""The catalogue's part on why a node does not take a transaction now."""
+"""Errors about a node that cannot accept a transaction now."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DOWN, FULL, RANGE, Entry
 
 ADMISSION: dict[Code, Entry] = {
     Code.POOL_FULL: Entry(
-        "This node holds as many waiting transactions as it may",
+        "This node holds as many pending transactions as it can",
         "Send it again after the delay; submitting again is always safe.",
         FULL,
         waiting_helps=True,
@@ -35,26 +35,26 @@ ADMISSION: dict[Code, Entry] = {
         waiting_helps=True,
     ),
     Code.OUTCOME_UNKNOWN: Entry(
-        "What became of the transaction is not known",
+        "The outcome of the transaction is not known",
         "Ask `twinledger tx status ID` (GetTransaction), or submit the same bytes again: they "
         "never take effect twice. A new transaction would. A receipt or EXPIRED settles it.",
         "DEADLINE_EXCEEDED",
         waiting_helps=True,
     ),
     Code.OVERLOADED: Entry(
-        "This node is doing as much as it can",
+        "This node is overloaded",
         "Try again after the delay, or ask another node.",
         FULL,
         waiting_helps=True,
     ),
     Code.REQUEST_TIMEOUT: Entry(
-        "The call's message did not come in time",
+        "The call's request message did not arrive in time",
         "Send it again, together with the call; over a slow line, send less at once.",
         "DEADLINE_EXCEEDED",
         waiting_helps=True,
     ),
     Code.ANSWER_TOO_LARGE: Entry(
-        "The answer would be larger than one may be",
+        "The answer would exceed the size limit",
         "Ask for less: a smaller page, fewer twins, or parts of the twin.",
         RANGE,
     ),

@@ -1,22 +1,22 @@
-"""The catalogue's part on why a caller is not let in."""
+"""Errors about callers that are not authenticated or exceed their rate."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DOWN, FULL, UNKNOWN_CALLER, Entry
 
 CALLERS: dict[Code, Entry] = {
     Code.TOKEN_MISSING: Entry(
-        "The call does not say who makes it",
+        "The call carries no token that identifies the caller",
         "Call with a key: --as or a profile on the command line, identity= in the SDK, a read"
         " token from bare stubs.",
         UNKNOWN_CALLER,
     ),
     Code.TOKEN_REFUSED: Entry(
         "The call's token is not one that this node accepts",
-        "Make it anew for this chain, node and method, with a key that the ledger has now.",
+        "Make a new one for this chain, node and method, with a key that the ledger has now.",
         UNKNOWN_CALLER,
     ),
     Code.TOKEN_EXPIRED: Entry(
-        "The call's token does not hold now",
+        "The call's token is expired or not valid yet",
         "Set the clock that is wrong: this machine's when several nodes say so"
         " (docs/operations/time.md). Tokens of your own must be new, and live a minute at most.",
         UNKNOWN_CALLER,

@@ -1,4 +1,4 @@
-"""The catalogue's part on what a client meets on its own side."""
+"""Errors about the client's own side."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DOWN, MISSING, STATE, UNKNOWN_CALLER, Entry
@@ -21,12 +21,12 @@ CLIENT: dict[Code, Entry] = {
         UNKNOWN_CALLER,
     ),
     Code.CERTIFICATE_MISMATCH: Entry(
-        "The node shows another certificate than the one that is trusted",
+        "The node presents another certificate than the one that is trusted",
         "Check the address; if the node has a new certificate, get a fresh profile.",
         UNKNOWN_CALLER,
     ),
     Code.CERTIFICATE_REFUSED: Entry(
-        "The node hangs up on this node's certificate",
+        "The node disconnects because of this node's certificate",
         "Record the certificate on the ledger, or wait until that node has executed its record.",
         UNKNOWN_CALLER,
     ),

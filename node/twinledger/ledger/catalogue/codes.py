@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class Code(StrEnum):
-    """Why something was refused. Codes are never renamed and never reused."""
+    """The reason for an error. Codes are never renamed and never reused."""
 
     # Admission: the transaction itself.
     MALFORMED = "MALFORMED"

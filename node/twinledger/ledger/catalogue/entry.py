@@ -1,16 +1,16 @@
-"""One line of the catalogue, and the gRPC statuses that errors travel under."""
+"""An entry of the catalogue, and short names for the gRPC statuses."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One line of the catalogue.
+    """The description of one error code.
 
     Attributes:
-        sentence: What happened, without a full stop: a detail may follow.
-        next_step: What to do, in a sentence.
-        status: The name of the gRPC status it travels under.
+        sentence: The message, without a full stop: a detail may follow.
+        next_step: The advice to the reader, in a sentence.
+        status: The name of the gRPC status with which it is returned.
         waiting_helps: True when the same request may succeed later, unchanged.
     """
 

@@ -1,4 +1,4 @@
-"""The catalogue's part on what the consortium refuses."""
+"""Errors about proposals, votes, nodes and evidence."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, MISSING, STATE, Entry
@@ -26,15 +26,15 @@ GOVERNANCE: dict[Code, Entry] = {
         STATE,
     ),
     Code.QUORUM_IMPOSSIBLE: Entry(
-        "The change would leave a quorum that cannot be, or none",
+        "The change would leave too few nodes for a quorum",
         "Bring back the nodes that it names, if any. Else keep more members, remove them one after "
         "the other, lower a certificate_quorum that was raised, or let a member whose witness key "
         "is disqualified register another one.",
         STATE,
     ),
     Code.PROTOCOL_NOT_LATER: Entry(
-        "The protocol version is not later, its height has passed, or another one is due",
-        "Propose a greater version with a height that votes can still be counted before.",
+        "The protocol version is not later, its height has passed, or another change is pending",
+        "Propose a greater version with a height that leaves time for the vote.",
         STATE,
     ),
     Code.PROPOSAL_NOT_FOUND: Entry(
@@ -44,7 +44,7 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.PROPOSAL_CLOSED: Entry(
         "The proposal was decided or withdrawn before",
-        "Nothing is left to do; propose again when it should be decided anew.",
+        "Nothing is left to do; propose again if it should be decided again.",
         STATE,
     ),
     Code.PROPOSAL_EXPIRED: Entry(
@@ -59,7 +59,7 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.VOTED_TWICE: Entry(
         "The member has voted on this proposal before",
-        "A vote stands; a proposer may withdraw the proposal.",
+        "A vote cannot be changed; a proposer may withdraw the proposal.",
         EXISTS,
     ),
     Code.NOT_THE_PROPOSER: Entry(
@@ -68,7 +68,7 @@ GOVERNANCE: dict[Code, Entry] = {
         DENIED,
     ),
     Code.MEMBER_CONFLICT: Entry(
-        "Two parts of the consortium would share what only one may have",
+        "Two parts of the consortium would have the same name or key",
         "Use another name or key, as the message says.",
         EXISTS,
     ),
@@ -89,12 +89,12 @@ GOVERNANCE: dict[Code, Entry] = {
         EXISTS,
     ),
     Code.MEMBER_NAME_USED: Entry(
-        "A member of this name was removed, and the name is dead for ever",
-        "Choose a name that no member has ever had, and make the join file anew.",
+        "A member of this name was removed, and the name can never be used again",
+        "Choose a name that no member has ever had, and make a new join file.",
         EXISTS,
     ),
     Code.NODE_ID_USED: Entry(
-        "The node id was used before, and is dead for ever",
+        "The node id was used before, and can never be used again",
         "Choose an id that no node has ever had.",
         EXISTS,
     ),
@@ -104,8 +104,8 @@ GOVERNANCE: dict[Code, Entry] = {
         INVALID,
     ),
     Code.KEY_USED: Entry(
-        "The key was used by a node or an admin before, and is dead for ever",
-        "Make new keys; a key never comes back.",
+        "The key was used by a node or an admin before, and can never be used again",
+        "Make new keys; a key is never reused.",
         EXISTS,
     ),
     Code.BAD_ENDORSEMENT: Entry(
@@ -115,7 +115,7 @@ GOVERNANCE: dict[Code, Entry] = {
         INVALID,
     ),
     Code.BAD_CERTIFICATE: Entry(
-        "The certificate is not one that a node can show",
+        "The certificate is not one that a node can present",
         "Use the one that `twinledger consortium join init` makes: self-signed, ECDSA P-256.",
         INVALID,
     ),
@@ -131,14 +131,14 @@ GOVERNANCE: dict[Code, Entry] = {
         STATE,
     ),
     Code.EVIDENCE_INVALID: Entry(
-        "This does not show that a witness signed two histories",
-        "Accuse nobody because of it.",
+        "The evidence does not prove that a witness signed two histories",
+        "Do not accuse anybody on the basis of this evidence.",
         INVALID,
     ),
     Code.WITNESS_UNKNOWN: Entry(
         "No member's witness has this key now",
-        "A key that its member replaced is dead for ever. See whether `twinledger consortium "
-        "evidence list` has something against the one that took over.",
+        "A key that its member replaced is never used again. See whether `twinledger consortium "
+        "evidence list` has something against its successor.",
         STATE,
     ),
     Code.WITNESS_DISQUALIFIED: Entry(

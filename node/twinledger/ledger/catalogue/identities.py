@@ -1,4 +1,4 @@
-"""The catalogue's part on what is wrong with who signs."""
+"""Errors about identities and their keys."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import EXISTS, INVALID, MISSING, STATE, UNKNOWN_CALLER, Entry
@@ -41,11 +41,11 @@ IDENTITIES: dict[Code, Entry] = {
     ),
     Code.TOO_MANY_ADMINS: Entry(
         "The member has as many admins as a member may have",
-        "Revoke one that is needed no more, or admit the identity as an operator.",
+        "Revoke one that is no longer needed, or admit the identity as an operator.",
         STATE,
     ),
     Code.BAD_VALIDITY: Entry(
-        "The time for which the identity would be valid cannot be",
+        "The identity's period of validity is not allowed",
         "Give a beginning before the end, and none to an admin.",
         INVALID,
     ),

@@ -1,4 +1,4 @@
-"""The catalogue's part on what stops or limits a node."""
+"""Errors about peers, and faults that stop or limit a node."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import (
@@ -26,18 +26,18 @@ NODE: dict[Code, Entry] = {
         DENIED,
     ),
     Code.PEER_REGRESSED: Entry(
-        "The peer has lost what it acknowledged: its disk was wiped or put back",
+        "The peer has lost what it acknowledged: its disk was wiped or rolled back",
         "Do not let it vote: stop it, and have its member join with a new node id.",
         DENIED,
     ),
     Code.PEER_CERTIFICATE: Entry(
-        "The peer does not show a certificate of the node that it claims to be",
+        "The peer does not present a certificate of the node that it claims to be",
         "Compare the node's certificate with its record; `node rotate-key` records a new one.",
         UNKNOWN_CALLER,
     ),
     Code.SHUT_OUT: Entry(
         "The operator of that node has shut this member out",
-        "Ask its member why. To be heard again takes its operator: `node shut-out --undo`.",
+        "Ask its member why. Only its operator can undo it: `node shut-out --undo`.",
         DENIED,
     ),
     Code.NOT_LEADING: Entry(
@@ -47,7 +47,7 @@ NODE: dict[Code, Entry] = {
     ),
     Code.TRANSFER_FAILED: Entry(
         "Leadership was not handed over",
-        "It stays where it was. See that the other node is up, votes and keeps up; then try again.",
+        "The leader is unchanged. Check that the other node is up, votes and keeps up; retry.",
         STATE,
         waiting_helps=True,
     ),
@@ -90,13 +90,13 @@ NODE: dict[Code, Entry] = {
         STATE,
     ),
     Code.SNAPSHOT_INVALID: Entry(
-        "The snapshot is not what it says it is",
+        "The snapshot is damaged or does not match its own description",
         "Nothing of it was installed. Take it from another node or another backup.",
         LOST,
     ),
     Code.BACKUP_INVALID: Entry(
         "The backup is damaged or not the one it should be",
-        "Nothing was made of it. Take another backup, or let the node join anew.",
+        "Nothing was restored. Take another backup, or let the node join again.",
         LOST,
     ),
     Code.SNAPSHOT_GONE: Entry(
@@ -125,7 +125,7 @@ NODE: dict[Code, Entry] = {
         STATE,
     ),
     Code.GENESIS_DOUBLED: Entry(
-        "Two parts of the genesis file share what only one may have",
+        "Two parts of the genesis file have the same name or key",
         "Let one of the two members make another join file, and begin a new genesis file.",
         INVALID,
     ),
@@ -166,7 +166,7 @@ NODE: dict[Code, Entry] = {
     ),
     Code.KEY_MISMATCH: Entry(
         "The node's keys are not those of its record",
-        "Put back the keys that its record names; of lost ones: node rotate-key --witness --log.",
+        "Restore the keys that its record names; if lost: node rotate-key --witness --log.",
         STATE,
     ),
     Code.ADDRESS_IN_USE: Entry(

@@ -1,4 +1,4 @@
-"""The catalogue's part on what is not proven."""
+"""Errors about proofs and certificates that do not verify."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import INVALID, MISSING, STATE, Entry
@@ -6,12 +6,12 @@ from twinledger.ledger.catalogue.entry import INVALID, MISSING, STATE, Entry
 PROOFS: dict[Code, Entry] = {
     Code.PROOF_INVALID: Entry(
         "The proof does not prove this",
-        "Believe nothing that it claims; ask another node for a proof under a head you trust.",
+        "Trust nothing that it claims; ask another node for a proof under a head you trust.",
         INVALID,
     ),
     Code.CERTIFICATE_INVALID: Entry(
         "The certificate does not certify this head",
-        "Believe nothing that rests on it; ask another node for a certificate.",
+        "Trust nothing that rests on it; ask another node for a certificate.",
         INVALID,
     ),
     Code.QUORUM_MISSING: Entry(
@@ -41,13 +41,13 @@ PROOFS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.PROOF_MEMBERS: Entry(
-        "The proof does not show how its witnesses came to be the witnesses",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "The proof does not establish how the set of witnesses changed",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_RECOVERY: Entry(
         "The proof does not show that a quorum of the members opened the new epoch",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_TRUNCATED: Entry(
@@ -59,37 +59,37 @@ PROOFS: dict[Code, Entry] = {
     ),
     Code.PROOF_CONSISTENCY: Entry(
         "The proof does not show that its heads are of one growing history",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_INCLUSION: Entry(
         "The proof does not show that the certified history holds the block",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_STATE: Entry(
         "The proof does not show that the block left this in the agreed state",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_PROPERTY: Entry(
         "The proof does not show that the twin has these properties",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_HISTORY: Entry(
         "The proof does not show that these are all updates of the twin",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_SILENCE: Entry(
         "The proof does not show that the twin was not updated in between",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_TRANSACTION: Entry(
-        "The proof does not show what became of the transaction",
-        "Believe nothing that it claims; ask another node for this proof.",
+        "The proof does not show the outcome of the transaction",
+        "Trust nothing that it claims; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_TOO_LARGE: Entry(
@@ -104,17 +104,17 @@ PROOFS: dict[Code, Entry] = {
         waiting_helps=True,
     ),
     Code.NOT_AGREED: Entry(
-        "What is not certified yet is believed when several members' nodes say the same",
-        "Try again. If you reach only your own member's node, take its word with `--unverified`.",
+        "Uncertified data is trusted only when several members' nodes report the same",
+        "Try again. If you reach only your own member's node, trust it with `--unverified`.",
         STATE,
     ),
     Code.TRANSACTION_NOT_FOUND: Entry(
         "No block holds this transaction",
-        "Check the id; ask `twinledger tx status` whether it still waits.",
+        "Check the id; ask `twinledger tx status` whether it is still pending.",
         MISSING,
     ),
     Code.HEAD_ROLLED_BACK: Entry(
-        "The node shows an older head than one that this client has verified",
+        "The node presents an older head than one that this client has verified",
         "Ask another node; this one has lost what the members signed, or hides it.",
         INVALID,
     ),
@@ -125,7 +125,7 @@ PROOFS: dict[Code, Entry] = {
     ),
     Code.ANSWER_UNPROVEN: Entry(
         "The node does not prove what it answers",
-        "Ask another node; or connect with verify=False to take a node of your own at its word.",
+        "Ask another node; or connect with verify=False to trust a node of your own.",
         INVALID,
     ),
 }

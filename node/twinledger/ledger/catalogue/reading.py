@@ -1,4 +1,4 @@
-"""The catalogue's part on why a read finds nothing."""
+"""Errors about reads that cannot be answered."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import INVALID, MISSING, RANGE, Entry

@@ -1,11 +1,11 @@
-"""The catalogue's part on what is wrong with a transaction by itself."""
+"""Errors about a transaction as a whole."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import EXISTS, FULL, INVALID, STATE, UNKNOWN_CALLER, Entry
 
 TRANSACTION: dict[Code, Entry] = {
     Code.MALFORMED: Entry(
-        "The bytes are not what they should be",
+        "The bytes are malformed",
         "Build the message as docs/formats describes and send it unchanged.",
         INVALID,
     ),
@@ -41,7 +41,7 @@ TRANSACTION: dict[Code, Entry] = {
     ),
     Code.IDENTITY_REVOKED: Entry(
         "The identity was revoked",
-        "Sign with another identity; a revoked one never comes back.",
+        "Sign with another identity; a revocation is permanent.",
         UNKNOWN_CALLER,
     ),
     Code.WRONG_SIGNATURE_COUNT: Entry(
@@ -50,7 +50,7 @@ TRANSACTION: dict[Code, Entry] = {
         INVALID,
     ),
     Code.BAD_SIGNATURE: Entry(
-        "A signature is not the author's, or the new key's, under what it has to sign",
+        "A signature of an author or of a new key is not valid",
         "Sign the very bytes that are sent, with the domain prefix of docs/formats. A new key of "
         "an admin or a node signs for its owner: `twinledger keygen` shows its key proof.",
         UNKNOWN_CALLER,
@@ -76,7 +76,7 @@ TRANSACTION: dict[Code, Entry] = {
         INVALID,
     ),
     Code.NO_OPERATIONS: Entry(
-        "The transaction asks for nothing",
+        "The transaction has no operations",
         "Put at least one operation into it.",
         INVALID,
     ),

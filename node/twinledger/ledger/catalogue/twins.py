@@ -1,4 +1,4 @@
-"""The catalogue's part on what a twin or its rules refuse."""
+"""Errors about operations on twins and their policies."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, MISSING, STATE, Entry
@@ -85,7 +85,7 @@ TWINS: dict[Code, Entry] = {
         STATE,
     ),
     Code.INCREMENT_OVERFLOW: Entry(
-        "The sum does not fit",
+        "The sum does not fit the property's type",
         "Set the property to a value that leaves room.",
         STATE,
     ),
@@ -95,12 +95,12 @@ TWINS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.RELATIONSHIP_EXISTS: Entry(
-        "The twins are already related so",
+        "The twins already have this relationship",
         "Nothing is left to do.",
         EXISTS,
     ),
     Code.RELATIONSHIP_NOT_FOUND: Entry(
-        "The twins are not related so",
+        "The twins do not have this relationship",
         "Read the source twin to see its relationships.",
         MISSING,
     ),
@@ -111,7 +111,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.ACCESS_DENIED: Entry(
         "This is not allowed",
-        "Sign as an identity that may; `access explain` names the rule that decides.",
+        "Sign as a permitted identity; `access explain` names the rule that decides.",
         DENIED,
     ),
     Code.SIGN_OFF_MISSING: Entry(
@@ -131,12 +131,12 @@ TWINS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.BAD_RULE: Entry(
-        "The rule is not one that could ever decide anything",
-        "Name an effect and at least one permission, each once, that there can be at the path.",
+        "The rule could never apply",
+        "Name an effect and at least one permission, each once, that can apply at the path.",
         INVALID,
     ),
     Code.BAD_SIGN_OFF: Entry(
-        "The sign-off is not one that could be met",
+        "The sign-off could never be satisfied",
         "Name members or identities as parties, each once, and at most as many signatures.",
         INVALID,
     ),

@@ -32,7 +32,7 @@ def head_of(note: bytes) -> Checkpoint:
 
 
 def epoch_of(origin: str) -> int:
-    """The epoch that an origin names; 0 when it names none."""
+    """Returns the epoch that an origin names; 0 when it names none."""
     _, marked, number = origin.rpartition("/epoch-")
     return int(number) if marked and number.isdecimal() else 0
 
@@ -57,7 +57,7 @@ class Checkpoint:
         return self.size - 1
 
     def encode(self) -> bytes:
-        """The text that is signed: three lines."""
+        """Returns the text that is signed: three lines."""
         return f"{self.origin}\n{self.size}\n{encode_base64(self.root)}\n".encode("ascii")
 
     @classmethod

@@ -11,7 +11,7 @@ line.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
@@ -24,25 +24,12 @@ from twinledger.ledger.heads.note import (
     encode_base64,
     key_id,
 )
-from twinledger.ledger.keys import SIGNATURE_SIZE, verify
+from twinledger.ledger.keys import SIGNATURE_SIZE, MessageSigner, verify
 
 MAX_TIMESTAMP_S: Final = (1 << 63) - 1
 _TIMESTAMP_SIZE = 8
 _SIGNED_SIZE = _TIMESTAMP_SIZE + SIGNATURE_SIZE
 _ENDORSED = b"twinledger/v1/endorsed-cosignature\0"
-
-
-class HeadSigner(Protocol):
-    """A key that signs."""
-
-    @property
-    def public_key(self) -> bytes:
-        """The 32 public bytes."""
-        ...
-
-    def sign(self, message: bytes) -> bytes:
-        """The 64-byte Ed25519 signature of a message."""
-        ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +54,7 @@ class Cosignature:
         return self.endorsements[-1].public_key if self.endorsements else known_key
 
     def line(self, known_key: bytes) -> NoteLine:
-        """The line of a note, for readers who know this key of the witness."""
+        """Returns the line of a note, for readers who know this key of the witness."""
         signed = self.timestamp_s.to_bytes(_TIMESTAMP_SIZE, "big") + self.signature
         if not self.endorsements:
             return NoteLine(self.name, key_id(self.name, COSIGNATURE, known_key), signed)
@@ -102,11 +89,13 @@ def timestamp_s(line: NoteLine) -> int:
 
 
 def cosigned_message(checkpoint: Checkpoint, timestamp_s: int) -> bytes:
-    """The bytes that a witness signs."""
+    """Returns the bytes that a witness signs."""
     return b"cosignature/v1\ntime %d\n" % timestamp_s + checkpoint.encode()
 
 
-def cosign(signer: HeadSigner, name: str, checkpoint: Checkpoint, timestamp_s: int) -> Cosignature:
+def cosign(
+    signer: MessageSigner, name: str, checkpoint: Checkpoint, timestamp_s: int
+) -> Cosignature:
     """Signs a head. The caller must have checked that it may be signed.
 
     Args:
@@ -131,8 +120,8 @@ def check_cosignature(public_key: bytes, checkpoint: Checkpoint, cosignature: Co
     verify(public_key, message, cosignature.signature)
 
 
-def log_line(signer: HeadSigner, checkpoint: Checkpoint) -> NoteLine:
-    """The log's own line, by the key of the node that serves the head."""
+def log_line(signer: MessageSigner, checkpoint: Checkpoint) -> NoteLine:
+    """Returns the log's own line, by the key of the node that serves the head."""
     identifier = key_id(checkpoint.origin, ED25519, signer.public_key)
     return NoteLine(checkpoint.origin, identifier, signer.sign(checkpoint.encode()))
 

@@ -76,7 +76,7 @@ def endorse(
 
 
 def endorsed_message(origin: str, previous_key: bytes, public_key: bytes, name: str) -> bytes:
-    """The bytes that an admin signs."""
+    """Returns the bytes that an admin signs."""
     names = f"{origin}\n{name}\n".encode("ascii")
     return domains.SIGN_ENDORSEMENT + previous_key + public_key + names
 

@@ -21,7 +21,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import ROOT_SIZE, Checkpoint
 from twinledger.ledger.heads.cosignature import Cosignature, check_cosignature
 from twinledger.ledger.heads.note import is_key_name
-from twinledger.ledger.trees.history_proof import decode_way, encode_way, verify_consistency
+from twinledger.ledger.trees.history_proof import decode_path, encode_path, verify_consistency
 from twinledger.ledger.trees.history_tree import HistoryReader, consistency_proof, root
 
 FORMAT: Final = 1
@@ -118,13 +118,13 @@ class Evidence:
         return next(iter(others), None)
 
     def encode(self) -> bytes:
-        """The canonical bytes."""
+        """Returns the canonical bytes."""
         return _FORM.encode(
             FORMAT,
             self.public_key,
             *_fields(self.larger),
             self.origin,
-            encode_way(self.path),
+            encode_path(self.path),
             *_fields(self.smaller),
             self.root_within,
             self.witness,
@@ -195,7 +195,7 @@ def decode_evidence(raw: bytes) -> Evidence:
     if version != FORMAT or not is_key_name(origin) or not is_key_name(witness):
         raise LedgerError(Code.MALFORMED, "its format, origin or witness is unknown")
     first, second = (_claim(part, origin, witness) for part in (smaller, larger))
-    return Evidence(public_key, first, second, within, decode_way(path))
+    return Evidence(public_key, first, second, within, decode_path(path))
 
 
 def _check(evidence: Evidence, public_key: bytes, origin: str) -> None:

@@ -49,7 +49,7 @@ class NoteLine:
     signature: bytes
 
     def encode(self) -> bytes:
-        """The line with its newline."""
+        """Returns the line with its newline."""
         return f"{_DASH}{self.name} {encode_base64(self.key_id + self.signature)}\n".encode()
 
 
@@ -61,7 +61,7 @@ class SignedNote:
     lines: tuple[NoteLine, ...]
 
     def encode(self) -> bytes:
-        """The note's bytes."""
+        """Returns the note's bytes."""
         return encode_note(self.text, self.lines)
 
     @classmethod
@@ -85,17 +85,17 @@ class SignedNote:
 
 
 def encode_note(text: bytes, lines: Iterable[NoteLine]) -> bytes:
-    """A note's bytes, from its text and its lines in their order."""
+    """Returns a note's bytes, from its text and its lines in their order."""
     return text + b"\n" + b"".join(line.encode() for line in lines)
 
 
 def key_id(name: str, kind: int, public_key: bytes) -> bytes:
-    """The 4 bytes that, with the name, tell a verifier which key made a line and how."""
+    """Returns the 4 bytes that, with the name, tell a verifier which key made a line and how."""
     return sha256(name.encode() + b"\n" + bytes([kind]) + public_key).digest()[:KEY_ID_SIZE]
 
 
 def is_key_name(text: str) -> bool:
-    """Whether a text may name a key: 1 to 255 of printable ASCII without space and plus."""
+    """Returns whether a text may name a key: 1 to 255 of printable ASCII without space and plus."""
     return _NAME.fullmatch(text) is not None
 
 

@@ -16,12 +16,12 @@ MAX_HASHES: Final = 64
 _SIZE: Final = 32
 
 
-def encode_way(path: Sequence[bytes]) -> bytes:
+def encode_path(path: Sequence[bytes]) -> bytes:
     """Returns a proof's bytes: its hashes, concatenated."""
     return b"".join(path)
 
 
-def decode_way(raw: bytes) -> tuple[bytes, ...]:
+def decode_path(raw: bytes) -> tuple[bytes, ...]:
     """Reads a proof's hashes.
 
     Raises:

@@ -14,7 +14,7 @@ from twinledger.ledger.errors import invariant
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, leaf_hash, node_hash
 
 
-class Place(NamedTuple):
+class SubtreeId(NamedTuple):
     """The position of a complete subtree; level 0 has the leaves."""
 
     level: int
@@ -24,24 +24,26 @@ class Place(NamedTuple):
 class HistoryReader(Protocol):
     """Reads the stored hashes of the history tree."""
 
-    def history_hash(self, subtree: Place) -> bytes:
-        """The hash of a complete subtree."""
+    def history_hash(self, subtree: SubtreeId) -> bytes:
+        """Returns the hash of a complete subtree."""
         ...
 
 
-def append(reader: HistoryReader, size: int, leaf: bytes) -> dict[Place, bytes]:
+def append(reader: HistoryReader, size: int, leaf: bytes) -> dict[SubtreeId, bytes]:
     """Returns the subtrees that the next leaf of a tree of this size completes, the leaf first."""
-    subtree, digest = Place(0, size), leaf_hash(leaf)
+    subtree, digest = SubtreeId(0, size), leaf_hash(leaf)
     completed = {subtree: digest}
     while subtree.number & 1:
-        digest = node_hash(reader.history_hash(Place(subtree.level, subtree.number - 1)), digest)
-        subtree = Place(subtree.level + 1, subtree.number >> 1)
+        digest = node_hash(
+            reader.history_hash(SubtreeId(subtree.level, subtree.number - 1)), digest
+        )
+        subtree = SubtreeId(subtree.level + 1, subtree.number >> 1)
         completed[subtree] = digest
     return completed
 
 
 def root(reader: HistoryReader, size: int) -> bytes:
-    """The tree's root when it had this size (RFC 9162, section 2.1.1)."""
+    """Returns the tree's root when it had this size (RFC 9162, section 2.1.1)."""
     return _hash(reader, 0, size) if size else EMPTY_ROOT
 
 
@@ -78,16 +80,16 @@ def consistency_proof(reader: HistoryReader, first: int, second: int) -> tuple[b
 
 
 def _split(size: int) -> int:
-    """The greatest power of two below a size of at least two."""
+    """Returns the greatest power of two below a size of at least two."""
     return 1 << (size - 1).bit_length() - 1
 
 
 def _hash(reader: HistoryReader, start: int, stop: int) -> bytes:
-    """The hash over a range of leaves that the RFC's splitting leads to."""
+    """Returns the hash over a range of leaves that the RFC's splitting leads to."""
     complete = []
     while start < stop:
         level = (stop - start).bit_length() - 1
-        complete.append(reader.history_hash(Place(level, start >> level)))
+        complete.append(reader.history_hash(SubtreeId(level, start >> level)))
         start += 1 << level
     digest = complete.pop()
     while complete:

@@ -9,17 +9,17 @@ EMPTY_ROOT = sha256(b"").digest()
 
 
 def leaf_hash(leaf: bytes) -> bytes:
-    """The hash of one leaf: SHA-256 of 0x00 and the leaf's bytes."""
+    """Returns the hash of one leaf: SHA-256 of 0x00 and the leaf's bytes."""
     return sha256(b"\x00" + leaf).digest()
 
 
 def node_hash(left: bytes, right: bytes) -> bytes:
-    """The hash of an inner node: SHA-256 of 0x01 and both children's hashes."""
+    """Returns the hash of an inner node: SHA-256 of 0x01 and both children's hashes."""
     return sha256(b"\x01" + left + right).digest()
 
 
 def tree_hash(leaves: Iterable[bytes]) -> bytes:
-    """The root over the leaves in their order.
+    """Returns the root over the leaves in their order.
 
     The RFC splits at the largest power of two below the size. Pairing neighbours level by level
     and carrying an odd last one up gives the same tree without recursion.

@@ -115,7 +115,7 @@ def load_page(reader: PageReader, key: PageKey, expected: bytes) -> Page:
     """
     page = reader.tree_page(key)
     if page.hash != expected:
-        raise LedgerError(Code.DATA_DAMAGED, f"{key.shown} is another")
+        raise LedgerError(Code.DATA_DAMAGED, f"{key.description} is another")
     return page
 
 
@@ -142,7 +142,7 @@ class _Update:
         self._tree = tree
 
     def changed(self, page: Page, changes: list[Change], prefix: bytes) -> Page:
-        """Returns the page of a prefix after changes below it, and collects the changed subpages."""
+        """Returns the page of a prefix after changes below it; collects the changed subpages."""
         digits = len(prefix)
         if len(changes) == 1:  # as in most pages of most updates
             groups = {slot_of(changes[0][0], digits): changes}

@@ -74,7 +74,7 @@ class PageKey(NamedTuple):
     tree: bytes = b""
 
     @property
-    def shown(self) -> str:
+    def description(self) -> str:
         """A description of the page for error messages."""
         tree = f"twin {self.tree.decode()}" if self.tree else "the state tree"
         return f"{tree}'s page '{self.prefix.decode()}' of height {self.height}"
@@ -91,7 +91,7 @@ def hash_value(value: bytes) -> bytes:
 
 
 def leaf_hash(path: bytes, value_hash: bytes) -> bytes:
-    """The hash of a subtree with one leaf."""
+    """Returns the hash of a subtree with one leaf."""
     return sha256(domains.STATE_LEAF + path + value_hash).digest()
 
 
@@ -101,12 +101,12 @@ def node_hash(left: bytes, right: bytes) -> bytes:
 
 
 def make_leaf(path: bytes, value_hash: bytes) -> Subtree:
-    """The subtree of one leaf."""
+    """Returns the subtree of one leaf."""
     return leaf_hash(path, value_hash) + path + value_hash
 
 
 def leaf_path(leaf: Subtree) -> bytes:
-    """The path of a subtree's one leaf."""
+    """Returns the path of a subtree's one leaf."""
     return leaf[32:64]
 
 
@@ -142,7 +142,7 @@ class Page:
         return self.subtrees[1][:32] or EMPTY
 
     def replaced(self, below: Mapping[int, Subtree]) -> Page:
-        """The page with other subtrees in some of its 16 slots."""
+        """Returns the page with other subtrees in some of its 16 slots."""
         subtrees = list(self.subtrees)
         for slot, subtree in below.items():
             subtrees[WIDTH + slot] = subtree
@@ -155,7 +155,7 @@ class Page:
         return Page(tuple(subtrees))
 
     def renamed(self, height: Callable[[int], int]) -> Page:
-        """The page with other heights for the pages below it; no hash depends on them."""
+        """Returns the page with other heights for the pages below it; no hash depends on them."""
         below = {
             slot: Branch(subtree[:32], height(int.from_bytes(subtree[32:], "big"))).pack()
             for slot, subtree in enumerate(self.subtrees[WIDTH:])

@@ -15,7 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.trees.history_proof import decode_way, verify_consistency, verify_inclusion
+from twinledger.ledger.trees.history_proof import decode_path, verify_consistency, verify_inclusion
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.certifying.state_difference import changed_keys, state_difference
@@ -79,7 +79,7 @@ class DivergenceFinder:
         """Returns a peer's block of a height, having checked it against the certified head."""
         request = GetExecutedRequest(hello=self.queries.hello(), height=height, size=head.size)
         answer = await peer.ask(request, GetExecutedResponse)
-        path = decode_way(answer.path)
+        path = decode_path(answer.path)
         verify_inclusion(head.root, head.size, height, answer.block.header, path)
         return answer.block
 

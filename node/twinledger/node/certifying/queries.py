@@ -11,7 +11,7 @@ from twinledger.consortium.heads import Question
 from twinledger.consortium.heads.gathering import Gathering
 from twinledger.consortium.witnesses import Certificate, WitnessSet, check_certificate
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.trees.history_proof import decode_way
+from twinledger.ledger.trees.history_proof import decode_path
 from twinledger.node.peers.transport import Peer, Transport
 from twinledger.v1.peer_service_pb2 import (
     GetCertificatesRequest,
@@ -80,7 +80,7 @@ class HeadQueries:
         """
         request = GetConsistencyRequest(hello=self.hello(), first_size=first, second_size=second)
         answer = await peer.ask(request, GetConsistencyResponse)
-        return answer.first_root, decode_way(answer.path)
+        return answer.first_root, decode_path(answer.path)
 
     async def _certificates(self, peer: Peer, changes: Changes) -> list[Certificate]:
         """Returns a peer's certificates of these changes, in order, up to the first invalid one."""

@@ -8,7 +8,7 @@ from twinledger.consortium.members import load_consortium
 from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.node.peers.bounds import CERTIFICATES_MAX
 from twinledger.node.services.rendering import block_message
 from twinledger.storage.chain.proofs import ChainProofs
@@ -53,7 +53,7 @@ class PeerProofs:
             return pb.GetConsistencyResponse(
                 first_root=proofs.history_root(first),
                 second_root=proofs.history_root(second),
-                path=encode_way(path),
+                path=encode_path(path),
             )
 
     def executed(self, height: int, size: int) -> pb.GetExecutedResponse:
@@ -65,7 +65,7 @@ class PeerProofs:
         with self.chain.snapshot() as snapshot:
             path = ChainProofs(snapshot).inclusion(height, size)
             block = block_message(snapshot.block(height))
-        return pb.GetExecutedResponse(block=block, path=encode_way(path))
+        return pb.GetExecutedResponse(block=block, path=encode_path(path))
 
     def state(self, height: int, keys: Iterable[bytes]) -> pb.GetStateResponse:
         """Return what keys of the state tree had after a height; of twins, all their leaves too.

@@ -17,7 +17,7 @@ from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.consortium.witnesses import Certificate, check_certificate, witness_set
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import origin_of
-from twinledger.ledger.trees.history_proof import decode_way, verify_consistency
+from twinledger.ledger.trees.history_proof import decode_path, verify_consistency
 from twinledger.ledger.trees.history_tree import root
 from twinledger.node.peers.transport import Peer
 from twinledger.proofs.verify import verify, verify_recovery
@@ -158,7 +158,7 @@ async def check_certified(
             hello=hello, first_size=size, second_size=certificate.checkpoint.size
         )
         answer = await peer.ask(request, GetConsistencyResponse)
-        heads.check_extends(certificate, decode_way(answer.path))
+        heads.check_extends(certificate, decode_path(answer.path))
         return tuple(heads.changes)
     finally:
         heads.close()

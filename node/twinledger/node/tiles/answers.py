@@ -10,7 +10,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.cosignature import log_line
 from twinledger.ledger.heads.note import SignedNote
 from twinledger.ledger.keys import MessageSigner
-from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.history_tree import SubtreeId
 from twinledger.node.tiles.naming import HEIGHT, Tile
 from twinledger.storage.chain.store import ChainStore
 
@@ -65,7 +65,7 @@ class Tiles:
 
     def _hashes(self, tile: Tile, level: int) -> bytes:
         history, numbers = self.chain.trees, range(tile.first, tile.first + tile.width)
-        return b"".join(history.history_hash(Place(HEIGHT * level, each)) for each in numbers)
+        return b"".join(history.history_hash(SubtreeId(HEIGHT * level, each)) for each in numbers)
 
     def _entries(self, tile: Tile) -> bytes:
         headers = map(self.chain.header_bytes, range(tile.first, tile.first + tile.width))

@@ -15,7 +15,7 @@ from twinledger.consortium.recovery.opening import read_recovery, recovery_key
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint, epoch_of, head_of
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.history_proof import encode_way
+from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.ledger.trees.state_proof import End
 from twinledger.proofs.building.change_paths import CertifiedChange, ChangePaths
 from twinledger.proofs.building.sources import ProvenChain, ProvenState
@@ -177,7 +177,7 @@ class Builder:
     def block(self, height: int) -> BlockProof:
         """Returns a block's header with its inclusion path in the certified head."""
         path = self.chain.inclusion(height, self.size)
-        return BlockProof(self.chain.header_bytes(height), encode_way(path))
+        return BlockProof(self.chain.header_bytes(height), encode_path(path))
 
     def certified(self, height: int | None) -> int:
         """Returns a height if it is certified, or the newest certified height for None.
@@ -238,14 +238,14 @@ class Builder:
         height = change.size - 1
         return ChangeProof(
             self.chain.header_bytes(height),
-            encode_way(self.chain.inclusion(height, change.size)),
+            encode_path(self.chain.inclusion(height, change.size)),
             change.record,
             change.certificate,
             self._consistency(previous, change.size),
         )
 
     def _consistency(self, first: int, second: int) -> bytes:
-        return encode_way(self.chain.consistency(first, second)) if first else b""
+        return encode_path(self.chain.consistency(first, second)) if first else b""
 
 
 def disclosed(leaves: Sequence[TwinLeaf]) -> tuple[DisclosedLeaf, ...]:

@@ -9,8 +9,8 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.history_proof import encode_way
-from twinledger.ledger.trees.history_tree import HistoryReader, Place, append, inclusion_proof
+from twinledger.ledger.trees.history_proof import encode_path
+from twinledger.ledger.trees.history_tree import HistoryReader, SubtreeId, append, inclusion_proof
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import sides_of
 from twinledger.proofs.building.builder import Builder, too_large
@@ -99,7 +99,7 @@ class BlockTrees:
     def outcome(self, index: int) -> OutcomeProof:
         """Returns the transaction at an index and its receipt, with their paths."""
         count = len(self)
-        paths = [encode_way(inclusion_proof(tree, index, count)) for tree in self._trees]
+        paths = [encode_path(inclusion_proof(tree, index, count)) for tree in self._trees]
         return OutcomeProof(
             self._transactions[index],
             paths[0],
@@ -155,7 +155,7 @@ class _Items:
 class _Leaves(HistoryReader):
     """The tree over the transactions or receipts of one block."""
 
-    hashes: dict[Place, bytes] = field(default_factory=dict)
+    hashes: dict[SubtreeId, bytes] = field(default_factory=dict)
 
     @classmethod
     def of(cls, leaves: Sequence[bytes]) -> _Leaves:
@@ -164,5 +164,5 @@ class _Leaves(HistoryReader):
             tree.hashes |= append(tree, number, leaf)
         return tree
 
-    def history_hash(self, position: Place) -> bytes:
+    def history_hash(self, position: SubtreeId) -> bytes:
         return self.hashes[position]

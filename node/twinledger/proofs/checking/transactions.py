@@ -7,7 +7,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import transaction_id
-from twinledger.ledger.trees.history_proof import decode_way
+from twinledger.ledger.trees.history_proof import decode_path
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import check_leaf
 from twinledger.proofs.checking.rendering import time_text
@@ -63,7 +63,7 @@ def check_outcome(
             (header.transactions_root, proof.transaction, proof.transaction_path),
             (header.receipts_root, proof.receipt, proof.receipt_path),
         ):
-            check_leaf(root, leaf, decode_way(path), proof.sides)
+            check_leaf(root, leaf, decode_path(path), proof.sides)
         receipt = Receipt.decode(proof.receipt)
         if not receipt.consumed:
             detail = "this copy did not count in its block, so it is no outcome of the transaction"

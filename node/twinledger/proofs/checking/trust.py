@@ -24,7 +24,7 @@ from twinledger.consortium.witnesses import (
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint, head_of, origin_of
-from twinledger.ledger.trees.history_proof import decode_way, verify_consistency, verify_inclusion
+from twinledger.ledger.trees.history_proof import decode_path, verify_consistency, verify_inclusion
 from twinledger.proofs.bundle import ChangeProof, HeadProof
 from twinledger.proofs.claims import BlockProof
 
@@ -147,7 +147,7 @@ def check_included(head: Checkpoint, proof: BlockProof) -> BlockHeader:
     """
     with errors_as(Code.PROOF_INCLUSION):
         header = BlockHeader.decode(proof.header)
-        path = decode_way(proof.path)
+        path = decode_path(proof.path)
         verify_inclusion(head.root, head.size, header.height, proof.header, path)
     return header
 
@@ -190,7 +190,7 @@ def check_extends(previous: Checkpoint | None, head: Checkpoint, consistency: by
         LedgerError: PROOF_CONSISTENCY.
     """
     with errors_as(Code.PROOF_CONSISTENCY):
-        path = decode_way(consistency)
+        path = decode_path(consistency)
         if previous is not None:
             verify_consistency(previous.root, previous.size, head.root, head.size, path)
         elif path:

@@ -38,7 +38,7 @@ from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, invariant
 from twinledger.ledger.receipt import encode_refusals
-from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.history_tree import SubtreeId
 from twinledger.ledger.trees.state_tree_page import PageKey
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 from twinledger.twins.state_kinds import StateIndex, kind_of
@@ -300,7 +300,7 @@ def read_page_key(key: bytes) -> PageKey | None:
     return PageKey(height, prefix, tree)
 
 
-def history_key(subtree: Place) -> bytes:
+def history_key(subtree: SubtreeId) -> bytes:
     """Returns the key of a complete subtree of the history tree."""
     return _SUBTREE.pack(b"m", subtree.level, subtree.number)
 

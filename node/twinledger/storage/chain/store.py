@@ -21,7 +21,7 @@ from twinledger.consensus import Index
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.header import header_hash
-from twinledger.ledger.trees.history_tree import Place, append
+from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate
 from twinledger.ledger.trees.state_tree_page import PageKey
@@ -287,7 +287,7 @@ class ChainStore(ChainReader):
         raw = self.header_bytes(height)
         if self.tree_page(PageKey(height, b"")).hash != self.header(height).state_root:
             raise damaged(f"The state tree is not that of height {height}", REBUILD_CHAIN)
-        if self.trees.history_hash(Place(0, height)) != leaf_hash(raw):
+        if self.trees.history_hash(SubtreeId(0, height)) != leaf_hash(raw):
             raise damaged(f"The history tree does not end with height {height}", REBUILD_CHAIN)
         self._oldest = self.trees.oldest_height
 

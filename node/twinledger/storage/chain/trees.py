@@ -5,7 +5,7 @@ from threading import Lock
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.history_tree import SubtreeId
 from twinledger.ledger.trees.state_tree_page import Page, PageKey
 from twinledger.storage.chain.records import (
     OLDEST_KEY,
@@ -102,7 +102,7 @@ class ChainTrees:
         except LedgerError as error:
             raise damaged(f"{_page_name(key)} is not readable", REBUILD_CHAIN) from error
 
-    def history_hash(self, subtree: Place) -> bytes:
+    def history_hash(self, subtree: SubtreeId) -> bytes:
         """Returns the hash of a complete subtree of the history tree."""
         record = self._view.get(history_key(subtree))
         if record is None or len(record) != 32:  # noqa: PLR2004 - a hash
@@ -143,4 +143,4 @@ class ChainTrees:
 
 
 def _page_name(key: PageKey) -> str:
-    return key.shown[0].upper() + key.shown[1:]
+    return key.description[0].upper() + key.description[1:]

@@ -19,7 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, decode_refusals
-from twinledger.ledger.trees.history_tree import Place, append
+from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate, update
 from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
@@ -345,7 +345,7 @@ class _HistoryBuilder:
     def __init__(self) -> None:
         self._last: dict[int, tuple[int, bytes]] = {}
 
-    def history_hash(self, subtree: Place) -> bytes:
+    def history_hash(self, subtree: SubtreeId) -> bytes:
         number, subtree_hash = self._last[subtree.level]
         if number != subtree.number:
             raise snapshot_invalid("the history tree does not grow in order")

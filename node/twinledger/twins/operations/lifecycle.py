@@ -13,7 +13,7 @@ from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import MOST_PATH_DEPTH, Limits
+from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
 from twinledger.ledger.names import PropertyPath, Section, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
@@ -186,7 +186,7 @@ def retire(state: StateDraft, operation: RetireTwin, context: Context) -> Event:
 
 def _read_change(message: operation_pb2.PropertyChange, limits: Limits) -> Change:
     kind = message.WhichOneof("change")
-    path = names.path(message.path, MOST_PATH_DEPTH if kind == "delete" else limits.max_path_depth)
+    path = names.path(message.path, PATH_DEPTH_MAX if kind == "delete" else limits.max_path_depth)
     section = _SECTIONS.get(message.section)
     if section is None:
         raise LedgerError(Code.BAD_CHANGE, f"section {message.section} is unknown")

@@ -12,7 +12,7 @@ from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.kind import Context, optional
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import MOST_PATH_DEPTH, Limits
+from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
@@ -86,7 +86,7 @@ class DeleteAccessRule:
 def _read_delete_rule(message: operation_pb2.DeleteAccessRule, _limits: Limits) -> DeleteAccessRule:
     return DeleteAccessRule(
         *_read_twin_fields(message),
-        read_path(message.path, MOST_PATH_DEPTH),
+        read_path(message.path, PATH_DEPTH_MAX),
         Subject.parse(message.subject),
         read_effect(message.effect),
     )
@@ -161,7 +161,7 @@ class DeleteSignOff:
 
 
 def _read_delete_sign_off(message: operation_pb2.DeleteSignOff, _limits: Limits) -> DeleteSignOff:
-    return DeleteSignOff(*_read_twin_fields(message), read_path(message.path, MOST_PATH_DEPTH))
+    return DeleteSignOff(*_read_twin_fields(message), read_path(message.path, PATH_DEPTH_MAX))
 
 
 def delete_sign_off(state: StateDraft, operation: DeleteSignOff, context: Context) -> Event:
@@ -249,7 +249,7 @@ def _require_existing_sign_off(access: Access, path: PolicyPath, context: Contex
 
 
 def _bounded(policy: Policy, limits: Limits) -> Policy:
-    """Returns the policy, or raises TOO_MANY_RULES. Removals skip this check, so they always work."""
+    """Returns the policy, or raises TOO_MANY_RULES. Removals are never limited."""
     limit = limits.max_policy_rules
     if policy.size > limit or len(policy.encode()) > limit * RULE_BYTES:
         raise LedgerError(Code.TOO_MANY_RULES, f"at most {limit}, and {limit * RULE_BYTES} bytes")

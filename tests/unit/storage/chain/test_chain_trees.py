@@ -12,7 +12,7 @@ from tests.unit.ledger.trees import naive_state_root
 from tests.unit.storage.executing import Node
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.history_proof import verify_consistency, verify_inclusion
-from twinledger.ledger.trees.history_tree import Place
+from twinledger.ledger.trees.history_tree import SubtreeId
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import verify_absence, verify_presence
 from twinledger.ledger.trees.state_tree_page import EMPTY_PAGE, PageKey
@@ -260,9 +260,9 @@ ROOT_PAGE = page_key(PageKey(5, b""))
         (removed(ROOT_PAGE), "page '' of height 5 is missing"),
         (put(ROOT_PAGE, b"short"), "page '' of height 5 is not readable"),
         (put(ROOT_PAGE, EMPTY_PAGE.encode()), "state tree is not that of height 5"),
-        (removed(history_key(Place(0, 5))), "hash 5 of level 0 is missing"),
-        (put(history_key(Place(0, 5)), bytes(32)), "does not end with height 5"),
-        (put(history_key(Place(0, 5)), b"short"), "hash 5 of level 0 is missing"),
+        (removed(history_key(SubtreeId(0, 5))), "hash 5 of level 0 is missing"),
+        (put(history_key(SubtreeId(0, 5)), bytes(32)), "does not end with height 5"),
+        (put(history_key(SubtreeId(0, 5)), b"short"), "hash 5 of level 0 is missing"),
         (removed(OLDEST_KEY), "not readable"),
     ],
 )
