@@ -1,4 +1,4 @@
-"""`consortium plan` and `consortium propose`: the same changes, looked at or put to the vote."""
+"""`consortium plan` and `consortium propose`: preview a change, or put it to the vote."""
 
 from collections.abc import Callable, Collection
 from pathlib import Path
@@ -39,10 +39,10 @@ from twinledger.maintenance.removals import answering_nodes, check_removal
 Act = Callable[[Change, bool, Connection], None]
 
 
-def changes(name: str, act: Act, said: str) -> click.Group:
-    """A group with a command for each kind of change, all of which do `act`."""
+def changes(name: str, act: Act, description: str) -> click.Group:
+    """Returns a group with one command for each kind of change; each passes it to `act`."""
     group = ExampledGroup(
-        name, help=said, example=f"twinledger consortium {name} admit join.json --devnet D"
+        name, help=description, example=f"twinledger consortium {name} admit join.json --devnet D"
     )
     for command in (_admit, _remove, _rules, _protocol):
         group.add_command(command(name, act))
@@ -99,14 +99,14 @@ def _changed(numbers: tuple[str, ...]) -> ChangeRules:
         name, _, number = text.partition("=")
         into = rules if name in RULE_RANGES else limits
         if name not in RULE_RANGES.keys() | RANGES.keys() or not number.isdecimal():
-            known = ", ".join((*RULE_RANGES, *RANGES))
-            raise LedgerError(Code.BAD_REQUEST, f"{text!r} is not NAME=N; there are {known}")
+            names = ", ".join((*RULE_RANGES, *RANGES))
+            raise LedgerError(Code.BAD_REQUEST, f"{text!r} is not NAME=N; there are {names}")
         into[name] = int(number)
     return ChangeRules(tuple(sorted(rules.items())), tuple(sorted(limits.items())))
 
 
 def show_plan(change: Change, as_json: bool, connection: Connection) -> None:
-    """Plans a change and tells what it would do."""
+    """Plans a change and prints its effects."""
 
     async def work(ledger: Ledger) -> tuple[ConsortiumState, Collection[NodeId]]:
         return await ledger.consortium(allow_uncertified=True), await answering_nodes(ledger)
@@ -121,7 +121,7 @@ def show_plan(change: Change, as_json: bool, connection: Connection) -> None:
 
 
 def propose(change: Change, as_json: bool, connection: Connection) -> None:
-    """Plans a change and proposes exactly that."""
+    """Plans a change and proposes exactly that plan."""
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         now = await ledger.consortium(allow_uncertified=True)

@@ -1,4 +1,4 @@
-"""`consortium evidence`: what convicts witnesses of signing two histories."""
+"""`consortium evidence`: lists and submits proof that a witness signed two histories."""
 
 from pathlib import Path
 from typing import Any
@@ -21,10 +21,10 @@ _KEY_DIGITS = 16
 
 @click.group(cls=ExampledGroup, example="twinledger consortium evidence list --devnet D")
 def evidence() -> None:
-    """Shows who signed two histories, and disqualifies the key that did.
+    """Shows the witnesses that signed two histories, and disqualifies their keys.
 
-    Nodes find evidence by themselves and keep it, but never submit it: whether and when a key is
-    disqualified is for the members to decide.
+    Nodes find and store evidence by themselves, but never submit it: the members decide whether and
+    when a key is disqualified.
     """
 
 
@@ -32,10 +32,10 @@ def evidence() -> None:
 @json_option
 @connection_options
 def list_(as_json: bool, connection: Connection) -> None:
-    """Lists all evidence that the node has; each piece is checked here."""
-    found = connection.run(_read)
+    """Lists all evidence that the node has, after verifying each piece locally."""
+    pieces = connection.run(_read)
     if as_json:
-        print_json({"evidence": [_json(each) for each in found]})
+        print_json({"evidence": [_json(each) for each in pieces]})
         return
     print_table(
         ("WITNESS", "KEY", "SIZES", "DISQUALIFIED IN BLOCK"),
@@ -46,7 +46,7 @@ def list_(as_json: bool, connection: Connection) -> None:
                 _sizes(each.evidence),
                 _height(each),
             )
-            for each in found
+            for each in pieces
         ],
     )
 
@@ -58,13 +58,13 @@ def list_(as_json: bool, connection: Connection) -> None:
 @connection_options
 def show(witness: str, out: Path | None, as_json: bool, connection: Connection) -> None:
     """Shows the two heads that convict a WITNESS: its name, or the first digits of its key."""
-    found = _of(connection, witness)
+    piece = _evidence_against(connection, witness)
     if out is not None:
-        write_new_file(out, found.content)
+        write_new_file(out, piece.content)
     if as_json:
-        print_json(_json(found))
+        print_json(_json(piece))
     else:
-        print_fields(_fields(found))
+        print_fields(_fields(piece))
 
 
 @evidence.command(example="twinledger consortium evidence submit maker/maker-1 --devnet D")
@@ -73,14 +73,17 @@ def show(witness: str, out: Path | None, as_json: bool, connection: Connection) 
 @json_option
 @connection_options
 def submit(witness: str | None, file: Path | None, as_json: bool, connection: Connection) -> None:
-    """Disqualifies the key of a WITNESS, or of the one that a file convicts.
+    """Disqualifies the key of a WITNESS, or the key that an evidence file convicts.
 
-    From the next block on the key counts in no certificate. The member stays, and so does the
-    quorum; its admin may register another witness key. It takes an admin or operator of any member.
+    From the next block on, the key counts in no certificate. The member and the quorum stay as they
+    are, and the member's admin may register another witness key. It requires an admin or operator
+    of any member.
     """
     if (witness is None) == (file is None):
         raise click.UsageError("Name either a WITNESS or a --file.")
-    content = _of(connection, witness or "").content if file is None else _read_file(file)
+    content = (
+        _evidence_against(connection, witness or "").content if file is None else _read_file(file)
+    )
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         check_for_chain(content, ledger.chain_id)
@@ -102,19 +105,19 @@ def _read_file(path: Path) -> bytes:
     return read_file(path, Code.EVIDENCE_INVALID)
 
 
-def _of(connection: Connection, witness: str) -> ListedEvidence:
-    """The one piece that is meant; of several, the one that was not submitted.
+def _evidence_against(connection: Connection, witness: str) -> ListedEvidence:
+    """Returns the evidence against a witness; of several pieces, the one not yet submitted.
 
     Raises:
-        LedgerError: EVIDENCE_NOT_FOUND, also when it is not clear which: a witness may have had
-            several keys that lied.
+        LedgerError: EVIDENCE_NOT_FOUND, also if the choice is ambiguous: several keys of one
+            witness may have lied.
     """
-    found = [each for each in connection.run(_read) if each.fits(witness)]
-    waiting = [each for each in found if each.disqualified_height is None]
-    chosen = waiting if len(found) > 1 else found
+    matching = [each for each in connection.run(_read) if each.fits(witness)]
+    unsubmitted = [each for each in matching if each.disqualified_height is None]
+    chosen = unsubmitted if len(matching) > 1 else matching
     if len(chosen) != 1:
-        keys = ", ".join(each.public_key.hex()[:_KEY_DIGITS] for each in found)
-        detail = f"{witness} means the keys {keys}: name one" if found else witness
+        keys = ", ".join(each.public_key.hex()[:_KEY_DIGITS] for each in matching)
+        detail = f"{witness} means the keys {keys}: name one" if matching else witness
         raise LedgerError(Code.EVIDENCE_NOT_FOUND, detail)
     return chosen[0]
 
@@ -145,8 +148,8 @@ def _fields(listed: ListedEvidence) -> list[tuple[str, str]]:
 
 
 def _head_text(claim: Claim, evidence: Evidence) -> str:
-    head, made = claim.signed.checkpoint, claim.signed.cosignature
-    when = time_text(made.timestamp_s * 1_000_000)
+    head, cosignature = claim.signed.checkpoint, claim.signed.cosignature
+    when = time_text(cosignature.timestamp_s * 1_000_000)
     text = f"size {head.size}, root {head.root.hex()}, at {when}"
     if claim.public_key == evidence.public_key:
         return text

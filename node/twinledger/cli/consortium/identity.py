@@ -1,4 +1,4 @@
-"""`twinledger identity`: who may sign for a member."""
+"""`twinledger identity`: admits, lists, revokes and rotates a member's identities."""
 
 import time
 from pathlib import Path
@@ -26,8 +26,8 @@ from twinledger.ledger.roles import Role
 _ROLES = [role.name.lower() for role in Role]
 
 
-def _later(ctx: click.Context, parameter: click.Parameter, text: str | None) -> int | None:
-    """A time that is not over, or 0 for none; a click callback."""
+def _future_time(ctx: click.Context, parameter: click.Parameter, text: str | None) -> int | None:
+    """Parses a time in the future, or 0 for none; a click callback."""
     time_us = time_of(ctx, parameter, text)
     if time_us and time_us <= time.time_ns() // 1000:
         raise click.BadParameter(f"{text} is over already")
@@ -39,7 +39,7 @@ def _later(ctx: click.Context, parameter: click.Parameter, text: str | None) -> 
     example="twinledger identity add utility/gateway-1 --role device --devnet D",
 )
 def identity() -> None:
-    """Admits and revokes identities of a member; it takes the member's admin."""
+    """Admits and revokes a member's identities; it requires the member's admin."""
 
 
 @identity.command(
@@ -50,19 +50,23 @@ twinledger identity add utility/gateway-1 --role device --public-key 64HEX --pro
 """
 )
 @click.argument("name", metavar="MEMBER/NAME")
-@click.option("--role", type=click.Choice(_ROLES), required=True, help="What it may do.")
+@click.option("--role", type=click.Choice(_ROLES), required=True, help="Its role.")
 @click.option("--public-key", metavar="HEX", help="Its public key, as keygen shows it.")
-@click.option("--key-proof", metavar="HEX", help="Of an admin's public key, as keygen shows it.")
+@click.option("--key-proof", metavar="HEX", help="Required for an admin, as keygen shows it.")
 @click.option("--out", type=FILE, help="Make a key and write it here.")
 @click.option(
     "--valid-from",
     default="0",
     callback=time_of,
     metavar="TIME",
-    help="Before it, it may not sign: ISO 8601 with a zone, or microseconds since 1970.",
+    help="The start of its validity: ISO 8601 with a zone, or microseconds since 1970.",
 )
 @click.option(
-    "--valid-until", default="0", callback=_later, metavar="TIME", help="From then on neither."
+    "--valid-until",
+    default="0",
+    callback=_future_time,
+    metavar="TIME",
+    help="The end of its validity.",
 )
 @sealed_option
 @json_option
@@ -79,13 +83,14 @@ def add(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Admits an identity; block times judge its validity.
+    """Admits an identity; its period of validity is compared with block times.
 
-    Without --public-key a key is made: in the devnet's keys folder, where `--as` finds it, or in
-    the file that --out names. On a devnet the member's own admin signs unless --as says otherwise.
+    Without --public-key a key is created: in the devnet's keys folder, where `--as` finds it, or in
+    the file that --out names. On a devnet the member's own admin signs, unless --as names another
+    identity.
     """
     if public_key is not None:
-        _check_given(role, key_proof, out)
+        _check_public_key_options(role, key_proof, out)
     out = out or connection.key_file(name)
     if public_key is None and out is None:
         raise click.UsageError("name --public-key, or --out to make a key")
@@ -93,9 +98,9 @@ def add(
     proof = hex_bytes(key_proof, SIGNATURE_SIZE, "--key-proof") if key_proof else b""
     key = hex_bytes(public_key, PUBLIC_KEY_SIZE, "--public-key") if public_key else None
     if key is None and out is not None:
-        made = Identity.generate(name)
-        made.save(out, new_passphrase(out, sealed))
-        key, proof = made.public_key, made.key_proof
+        created = Identity.generate(name)
+        created.save(out, new_passphrase(out, sealed))
+        key, proof = created.public_key, created.key_proof
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         return await ledger.identities.admit(
@@ -110,9 +115,9 @@ def add(
     try:
         receipt = connection.run(work)
     except OutcomeUnknown:
-        raise  # the ledger may have the key by now, or later
+        raise  # the ledger may have the key already, or later
     except LedgerError:
-        # A key that nobody admitted would only be in the way of the next try.
+        # The file of a key that was not admitted would only block the next attempt.
         if public_key is None and out is not None:
             out.unlink(missing_ok=True)
         raise
@@ -124,8 +129,8 @@ def add(
             click.echo(f"Its key is in {out}.")
 
 
-def _check_given(role: str, key_proof: str | None, out: Path | None) -> None:
-    """Refuses what does not go with --public-key."""
+def _check_public_key_options(role: str, key_proof: str | None, out: Path | None) -> None:
+    """Refuses options that are missing or contradictory with --public-key."""
     if out is not None:
         raise click.UsageError("--public-key says that there is a key; --out makes one")
     if Role[role.upper()] is Role.ADMIN and key_proof is None:
@@ -140,12 +145,12 @@ def list_identities(member: str, as_json: bool, connection: Connection) -> None:
     """Lists identities, revoked ones too."""
 
     async def work(ledger: Ledger) -> tuple[list[IdentityRecord], int]:
-        found = [record async for record in ledger.identities.list(member=member)]
-        return found, ledger.now_us
+        records = [record async for record in ledger.identities.list(member=member)]
+        return records, ledger.now_us
 
-    found, now_us = connection.run(work)
+    records, now_us = connection.run(work)
     if as_json:
-        print_json({"identities": found})
+        print_json({"identities": records})
         return
     print_table(
         ("IDENTITY", "ROLE", "STATE", "FROM", "UNTIL", "PUBLIC KEY"),
@@ -158,7 +163,7 @@ def list_identities(member: str, as_json: bool, connection: Connection) -> None:
                 time_text(each.valid_until_us or None) or "-",
                 each.public_key.hex(),
             )
-            for each in found
+            for each in records
         ],
     )
 
@@ -195,20 +200,20 @@ def revoke(name: str, as_json: bool, connection: Connection) -> None:
 @json_option
 @connection_options
 def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connection) -> None:
-    """Gives an identity another key; the old one signs nothing more.
+    """Gives an identity another key; the old one can no longer sign.
 
-    Signed by an admin of the member, or by the identity itself. The new key is written before it
-    counts, so that it cannot be lost; the file goes again only if no node was reached, or a block
+    An admin of the member signs, or the identity itself. The new key is written before it takes
+    effect, so that it cannot be lost. Its file is deleted only if no node was reached or a block
     rejects the change.
     """
-    made = Identity.generate(name)
-    made.save(out, new_passphrase(out, sealed))
+    created = Identity.generate(name)
+    created.save(out, new_passphrase(out, sealed))
     connected = False
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         nonlocal connected
         connected = True
-        return await ledger.identities.rotate(name, made.public_key, key_proof=made.key_proof)
+        return await ledger.identities.rotate(name, created.public_key, key_proof=created.key_proof)
 
     try:
         receipt = connection.signing_for(name).run(work)
@@ -217,7 +222,7 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
             # A node may lie about its refusal, and nobody can replace a member's only admin key.
             advice = (
                 f"keep both keys, as the change may count now or later: once the old key is "
-                f"refused, use the new one in {out} (public key {made.public_key.hex()})"
+                f"refused, use the new one in {out} (public key {created.public_key.hex()})"
             )
             raise LedgerError(error.code, f"{error.detail}; {advice}".lstrip("; ")) from error
         out.unlink(missing_ok=True)
@@ -227,5 +232,5 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
     else:
         click.echo(f"{name} has another key since block {receipt.height}; it is in {out}.")
         click.echo(
-            f"Keep the old one until `twinledger identity list` shows {made.public_key.hex()}."
+            f"Keep the old one until `twinledger identity list` shows {created.public_key.hex()}."
         )

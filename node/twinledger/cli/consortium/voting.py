@@ -1,4 +1,4 @@
-"""`consortium proposals|vote|withdraw`, and what a member changes about its own node."""
+"""`consortium proposals|vote|withdraw`, and a member's changes to its own node."""
 
 from pathlib import Path
 
@@ -41,14 +41,14 @@ def proposals(as_json: bool, connection: Connection) -> None:
             ledger.now_us,
         )
 
-    found, now, now_us = connection.run(work)
+    all_proposals, now, now_us = connection.run(work)
     if as_json:
-        listed = [proposal_json(each) for each in found]
+        listed = [proposal_json(each) for each in all_proposals]
         print_json({"proposals": listed, "basis": basis_json(now)})
     else:
         print_basis(now)
         ground = ground_of(now.consortium, now.protocol)
-        print_proposals(found, ground, now_us)
+        print_proposals(all_proposals, ground, now_us)
 
 
 @click.command(
@@ -62,27 +62,30 @@ def proposals(as_json: bool, connection: Connection) -> None:
 def vote(number: int, approve: bool | None, as_json: bool, connection: Connection) -> None:
     """Votes on a proposal for your member.
 
-    The vote holds for the change that is shown then: if the proposal is another one, it is refused.
+    The vote is bound to the plan that is displayed; it is refused if the proposal has another.
     """
     if approve is None:
         raise click.UsageError("say --approve or --reject: a vote cannot be taken back")
 
     async def work(ledger: Ledger) -> TransactionReceipt:
-        found, now = await ledger.proposals(), await ledger.consortium(allow_uncertified=True)
-        proposal = next((each for each in found if each.number == number), None)
+        all_proposals, now = (
+            await ledger.proposals(),
+            await ledger.consortium(allow_uncertified=True),
+        )
+        proposal = next((each for each in all_proposals if each.number == number), None)
         if proposal is None:
             raise LedgerError(Code.PROPOSAL_NOT_FOUND, f"{number}, {now.basis}")
         if not as_json:
             text = change_text(proposal.change)
             click.echo(f"Proposal {number} by {proposal.proposer}: {text}", err=True)
-            # Two join files may hold the same names and other keys.
+            # Print the plan's hash: two join files may have the same names but different keys.
             click.echo(f"Its plan is {proposal.plan.hex()}.", err=True)
             print_basis(now)
         if approve and isinstance(proposal.change, RemoveMember):
             await check_removal(ledger, now.plan(proposal.change))
         return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
 
-    _tell(connection.run_up_to_date(work), as_json)
+    _print_outcome(connection.run_up_to_date(work), as_json)
 
 
 @click.command(cls=ExampledCommand, example="twinledger consortium withdraw 1 --devnet D")
@@ -90,8 +93,8 @@ def vote(number: int, approve: bool | None, as_json: bool, connection: Connectio
 @json_option
 @connection_options
 def withdraw(number: int, as_json: bool, connection: Connection) -> None:
-    """Takes back a proposal of your member."""
-    _tell(_submit(connection, operations.withdraw(number)), as_json)
+    """Withdraws a proposal of your member."""
+    _print_outcome(_submit(connection, operations.withdraw(number)), as_json)
 
 
 @click.command(
@@ -130,10 +133,10 @@ def update_node(
 @json_option
 @connection_options
 def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Connection) -> None:
-    """Puts the node of a join file in the place of your member's own.
+    """Replaces your member's node by the node of a join file.
 
-    The id and the keys of the old one are dead for ever. Make the join file with `consortium join
-    init --identity`, so that it names the admin that your member has.
+    The old node's id and keys can never be used again. Make the join file with `consortium join
+    init --identity`, so that it names your member's existing admin.
     """
     file = read_join_file(join_file)
     (joining,) = file.member.nodes
@@ -169,10 +172,10 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
 @json_option
 @connection_options
 def bring_node(join_file: Path, as_json: bool, connection: Connection) -> None:
-    """Gives your member, which has no node since a recovery, the node of a join file.
+    """Records a join file's node for your member, which a recovery left without a node.
 
-    Nobody votes on it. Make the join file with `consortium join init --identity`, so that it names
-    the admin that your member has.
+    No vote is needed. Make the join file with `consortium join init --identity`, so that it names
+    your member's existing admin.
     """
     raw = read_join_file(join_file).raw
     receipt = _submit(connection, operations.bring_node(raw))
@@ -189,7 +192,7 @@ def _submit(connection: Connection, operation: Operation) -> TransactionReceipt:
     return connection.run(work)
 
 
-def _tell(receipt: TransactionReceipt, as_json: bool) -> None:
+def _print_outcome(receipt: TransactionReceipt, as_json: bool) -> None:
     if as_json:
         print_json(receipt)
     else:

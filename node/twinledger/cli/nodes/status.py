@@ -1,4 +1,4 @@
-"""`twinledger node status`: how one node is, or why it stopped."""
+"""`twinledger node status`: a node's status as text, JSON or metrics, or why it stopped."""
 
 import asyncio
 import json
@@ -45,7 +45,7 @@ twinledger node status --config node/node.toml --key keys/admin.key --metrics
 @click.option(
     "--timeout", "seconds", type=SECONDS, default=5.0, show_default=True, help="Seconds to wait."
 )
-@click.option("--metrics", is_flag=True, help="Print it as Prometheus reads it.")
+@click.option("--metrics", is_flag=True, help="Print it in Prometheus's text format.")
 @json_option
 @click.pass_context
 def status(
@@ -59,34 +59,36 @@ def status(
     metrics: bool,
     as_json: bool,
 ) -> None:
-    """Says how one node is; when it is down, why it stopped last time (with --config).
+    """Shows a node's status or, if it is down and --config is given, why it last stopped.
 
-    It takes the key of an admin, operator or auditor: --key, else that of the devnet or profile
-    which the options or the environment name.
+    It requires the key of an admin, operator or auditor: --key, or else the key of the devnet or
+    profile that the options or the environment name.
 
-    Exits 1 when the node is down.
+    Exits 1 if the node is down.
     """
     if (config is None) == (name is None):
         raise click.UsageError("name the node by --config or by --node")
     if config is not None:
         from twinledger.maintenance.node_folder import own_endpoints
 
-        ways = own_endpoints(config)
+        endpoints = own_endpoints(config)
     else:
-        ways = endpoints_named(name or "", endpoints_of(find_target(devnet, None, profile).trusted))
+        endpoints = endpoints_named(
+            name or "", endpoints_of(find_target(devnet, None, profile).trusted)
+        )
     try:
-        found = asyncio.run(ask_status(ways, find_caller(devnet, profile, key), seconds))
+        reported = asyncio.run(ask_status(endpoints, find_caller(devnet, profile, key), seconds))
     except LedgerError as error:
         if config is None or error.code is not Code.CONNECTION_LOST:
             raise
         _print_down(config, error, as_json)
         ctx.exit(1)
     if metrics:
-        click.echo(metrics_text(found), nl=False)
+        click.echo(metrics_text(reported), nl=False)
     elif as_json:
-        print_json({"running": True, **to_json(found)})
+        print_json({"running": True, **to_json(reported)})
     else:
-        _print_status(found)
+        _print_status(reported)
 
 
 def _last_exit(config: Path) -> dict[str, Any] | None:
@@ -112,28 +114,28 @@ def _print_down(config: Path, error: LedgerError, as_json: bool) -> None:
         click.echo(f"  Next: {last['next_step']}")
 
 
-def _print_status(found: NodeStatus) -> None:
+def _print_status(reported: NodeStatus) -> None:
     print_fields(
         [
-            ("node", found.node_id),
-            ("member", found.member),
-            ("chain id", found.chain_id.hex()),
-            ("role", found.role),
-            ("term", found.term),
-            ("leader", found.leader_id),
-            ("shut out", ", ".join(found.shut_out) or "nobody"),
-            ("height", found.height),
-            ("committed", found.committed_height),
-            ("applied", found.applied_height),
-            ("certified", found.certified_height),
-            ("signed", found.signed_height),
-            ("head", found.head.hex()),
-            ("block time", time_text(found.block_time_us)),
-            ("pool", f"{found.pool_transactions} of {found.pool_capacity} transactions"),
-            ("clock", _clock_text(found.clock_ahead_us)),
-            ("disk free", f"{found.disk_free_bytes >> 20} MiB"),
-            ("uptime", f"{found.uptime_us / 1e6:.0f} s"),
-            ("version", found.version),
+            ("node", reported.node_id),
+            ("member", reported.member),
+            ("chain id", reported.chain_id.hex()),
+            ("role", reported.role),
+            ("term", reported.term),
+            ("leader", reported.leader_id),
+            ("shut out", ", ".join(reported.shut_out) or "nobody"),
+            ("height", reported.height),
+            ("committed", reported.committed_height),
+            ("applied", reported.applied_height),
+            ("certified", reported.certified_height),
+            ("signed", reported.signed_height),
+            ("head", reported.head.hex()),
+            ("block time", time_text(reported.block_time_us)),
+            ("pool", f"{reported.pool_transactions} of {reported.pool_capacity} transactions"),
+            ("clock", _clock_text(reported.clock_ahead_us)),
+            ("disk free", f"{reported.disk_free_bytes >> 20} MiB"),
+            ("uptime", f"{reported.uptime_us / 1e6:.0f} s"),
+            ("version", reported.version),
         ]
     )
     click.echo()
@@ -148,10 +150,10 @@ def _print_status(found: NodeStatus) -> None:
                 _clock_text(peer.clock_ahead_us),
                 _milliseconds(peer.round_trip_us),
             )
-            for peer in found.peers
+            for peer in reported.peers
         ],
     )
-    for warning in found.warnings:
+    for warning in reported.warnings:
         click.echo(f"Warning: {warning}")
 
 
@@ -164,17 +166,17 @@ def _milliseconds(time_us: int | None) -> str:
 
 
 def metrics_text(status: NodeStatus) -> str:
-    """How a node is, in Prometheus's text format: gauges of this node, ready to be scraped."""
+    """Returns a node's status as gauges in Prometheus's text format."""
     lines = list[str]()
 
-    def gauge(name: str, said: str, values: Iterable[tuple[str, int]]) -> None:
-        lines.extend([f"# HELP twinledger_{name} {said}", f"# TYPE twinledger_{name} gauge"])
+    def gauge(name: str, description: str, values: Iterable[tuple[str, int]]) -> None:
+        lines.extend([f"# HELP twinledger_{name} {description}", f"# TYPE twinledger_{name} gauge"])
         lines.extend(f"twinledger_{name}{{{labels}}} {value}" for labels, value in values)
 
     own = f'node="{status.node_id}"'
-    for name, said in _METRICS.items():
+    for name, description in _METRICS.items():
         value = getattr(status, name)
-        gauge(name, said, [] if value is None else [(own, value)])
+        gauge(name, description, [] if value is None else [(own, value)])
     gauge("leads", "Whether this node orders.", [(own, int(status.role is NodeRole.LEADER))])
     gauge("shut_out", "Members that its operator shut out.", [(own, len(status.shut_out))])
     gauge("warnings", "What the operator should know now.", [(own, len(status.warnings))])

@@ -1,4 +1,4 @@
-"""Texts of the command line turned into values."""
+"""Parses command-line arguments into values."""
 
 import json
 from collections.abc import Iterable
@@ -12,7 +12,7 @@ from twinledger.ledger.errors import Code, LedgerError
 
 
 def value_of(text: str) -> PropertyValue:
-    """The value that a text stands for: JSON if it is JSON, else the text itself.
+    """Parses a text as JSON if it is valid JSON, and otherwise returns the text itself.
 
     Raises:
         LedgerError: NOT_FINITE for NaN and Infinity, BAD_VALUE for a $ form that is not ours.
@@ -25,38 +25,38 @@ def value_of(text: str) -> PropertyValue:
 
 
 def assignments(texts: Iterable[str]) -> dict[str, PropertyValue]:
-    """`PATH=VALUE` each.
+    """Parses arguments of the form `PATH=VALUE`.
 
     Raises:
-        click.UsageError: one has no '=', or a path stands twice.
+        click.UsageError: one has no '=', or a path appears twice.
     """
-    found: dict[str, PropertyValue] = {}
+    values: dict[str, PropertyValue] = {}
     for text in texts:
         path, equals, value = text.partition("=")
         if not equals:
             raise click.UsageError(f"{text!r} is not PATH=VALUE")
-        if path in found:
+        if path in values:
             raise click.UsageError(f"{path} is given twice")
-        found[path] = value_of(value)
-    return found
+        values[path] = value_of(value)
+    return values
 
 
 def amounts(texts: Iterable[str]) -> dict[str, float]:
-    """`PATH=AMOUNT` each.
+    """Parses arguments of the form `PATH=AMOUNT`.
 
     Raises:
         LedgerError: WRONG_TYPE when an amount is no number.
     """
-    found: dict[str, float] = {}
+    numbers: dict[str, float] = {}
     for path, value in assignments(texts).items():
         if isinstance(value, bool) or not isinstance(value, int | float):
             raise LedgerError(Code.WRONG_TYPE, f"{path} cannot grow by {value!r}")
-        found[path] = value
-    return found
+        numbers[path] = value
+    return numbers
 
 
 def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) -> int | None:
-    """A time with its zone in ISO 8601, or microseconds since 1970; a click callback."""
+    """Parses an ISO 8601 time with a zone, or microseconds since 1970; a click callback."""
     if text is None:
         return None
     try:
@@ -69,16 +69,16 @@ def _microseconds(text: str) -> int:
     return microseconds(datetime.fromisoformat(text))
 
 
-def hex_bytes(text: str, size: int, what: str) -> bytes:
-    """`size` bytes in hex digits.
+def hex_bytes(text: str, size: int, name: str) -> bytes:
+    """Parses exactly `size` bytes from hex digits; `name` names the argument in the error.
 
     Raises:
         LedgerError: BAD_REQUEST.
     """
     try:
-        found = bytes.fromhex(text)
+        decoded = bytes.fromhex(text)
     except ValueError:
-        found = b""
-    if len(found) != size:
-        raise LedgerError(Code.BAD_REQUEST, f"{what} is {2 * size} hex digits, not {text!r}")
-    return found
+        decoded = b""
+    if len(decoded) != size:
+        raise LedgerError(Code.BAD_REQUEST, f"{name} is {2 * size} hex digits, not {text!r}")
+    return decoded

@@ -1,4 +1,4 @@
-"""What commands print: JSON for programs, plain lines and tables for people."""
+"""Prints the output of commands: JSON for programs, plain lines and tables for people."""
 
 import json
 from collections.abc import Iterable, Sequence
@@ -17,12 +17,12 @@ def print_json(content: Any) -> None:
 
 
 def print_json_line(content: Any) -> None:
-    """Like `print_json`, on a single line, for commands that print many."""
+    """Prints like `print_json` on a single line, for commands that print many documents."""
     click.echo(json.dumps(to_json(content), allow_nan=False))
 
 
 def print_fields(fields: Iterable[tuple[str, Any]]) -> None:
-    """Names and values, one a line."""
+    """Prints one name and its value per line."""
     rows = [(name, "-" if value is None else str(value)) for name, value in fields]
     width = max(len(name) for name, _ in rows)
     for name, value in rows:
@@ -30,7 +30,7 @@ def print_fields(fields: Iterable[tuple[str, Any]]) -> None:
 
 
 def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
-    """A table with a line for each row; plain text, so that it can be cut and pasted."""
+    """Prints a table with one line per row, as plain text that can be copied and pasted."""
     cells = [["-" if cell is None else str(cell) for cell in row] for row in rows]
     table = [list(columns), *cells]
     widths = [max(len(row[i]) for row in table) for i in range(len(columns))]
@@ -40,7 +40,7 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
 
 
 def time_text(time_us: int | None) -> str | None:
-    """Microseconds since 1970 for a person."""
+    """Formats microseconds since 1970 for a person."""
     if time_us is None:
         return None
     try:

@@ -1,4 +1,4 @@
-"""What every command that writes a proof shares: its options, asking for it, and keeping it."""
+"""The shared parts of the commands that write a proof: options, request and output."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -13,7 +13,7 @@ from twinledger.client import Ledger, Proof, Question, TrustedHead
 
 
 def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Adds --trusted-head, --out, --json and how to connect."""
+    """Adds --trusted-head, --out, --json and the connection options."""
     for option in (
         connection_options,
         json_option,
@@ -33,10 +33,10 @@ def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
 def write_proof(
     question: Question, head: Path | None, out: Path, connection: Connection, *, as_json: bool
 ) -> None:
-    """Asks for a proof, verifies it, writes it and tells what it proves.
+    """Requests a proof, verifies it, writes it, and prints what it proves.
 
     Raises:
-        LedgerError: a node cannot prove it, or what it sent does not.
+        LedgerError: no node can prove it, or the proof is invalid.
         click.FileError: the file cannot be written.
     """
     trusted = None if head is None else TrustedHead.load(head)
@@ -45,22 +45,22 @@ def write_proof(
         return await ledger.prove(question, trusted=trusted)
 
     proof = connection.run(work)
-    keep(proof, out)
+    save_proof(proof, out)
     if as_json:
         print_json({**proof.proven.as_json(), "file": str(out), "bytes": len(proof.raw)})
     else:
-        tell(proof, out)
+        print_proof(proof, out)
 
 
-def tell(proof: Proof, out: Path) -> None:
-    """Prints what a proof that was kept says."""
+def print_proof(proof: Proof, out: Path) -> None:
+    """Prints the statements of a saved proof, and how to check it."""
     for sentence in proof.proven.sentences:
         click.echo(sentence)
     click.echo(f"Proven in {out}, {len(proof.raw)} bytes. Check it with: twinledger verify {out}")
 
 
-def keep(proof: Proof, out: Path) -> None:
-    """Writes a proof, or ends with a word on why not."""
+def save_proof(proof: Proof, out: Path) -> None:
+    """Writes a proof, or raises click.FileError with the reason."""
     try:
         proof.save(out)
     except OSError as error:

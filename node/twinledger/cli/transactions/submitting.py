@@ -12,7 +12,7 @@ from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColum
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import print_json, print_json_line
-from twinledger.cli.shell.proving import keep, tell
+from twinledger.cli.shell.proving import print_proof, save_proof
 from twinledger.client import (
     Ledger,
     LedgerError,
@@ -154,7 +154,7 @@ def submit_with_receipt(
 
     receipt, proof = connection.run(work)
     try:
-        keep(proof, out)
+        save_proof(proof, out)
     except click.FileError as error:
         raise click.FileError(str(out), _with_effect_note(error.message, receipt)) from error
     if as_json:
@@ -163,7 +163,7 @@ def submit_with_receipt(
             {**status, "file": out, "bytes": len(proof.raw), "proof": proof.proven.as_json()}
         )
     else:
-        tell(proof, out)
+        print_proof(proof, out)
 
 
 def _check_writable(out: Path) -> None:
