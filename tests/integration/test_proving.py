@@ -71,7 +71,7 @@ def test_a_node_proves_every_kind_of_claim_from_genesis_and_from_a_head(tmp_path
         for question in questions:
             for trusted in (None, head.trusted_head):
                 proof = await ledger.prove(question, trusted=trusted)
-                standing = trusted.standing if trusted else None
+                standing = trusted.trust if trusted else None
                 assert verify(proof.raw, ledger.chain_id, standing) == proof.proven
         passport = await ledger.prove(proofs.history("pump-7"))
         updates = passport.proven.claim.facts["updates"]

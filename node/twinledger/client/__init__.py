@@ -1,23 +1,20 @@
-"""The Python SDK: submit transactions, read twins and blocks, watch what happens.
+"""The Python SDK: submit transactions, read twins and blocks, watch updates.
 
-What it is for: one call for each thing a client does, to any node, with a typed error when it
-fails and a receipt when it succeeds. Lost connections, busy nodes and changes of leader are dealt
-with inside: the same signed bytes go to the next node until the deadline.
-What it never does: decide anything about the ledger, sign twice for one call, raise an error of
-gRPC's, or import a server's parts.
+Each thing that a client does is one call, to any node, which returns a record or raises a typed
+error. Lost connections, busy nodes and changes of leader are handled inside: the same signed bytes
+go to the next node until the deadline. The SDK never decides anything about the ledger, never signs
+twice for one call, never raises a gRPC error, and never imports the server.
 
-Read in this order: ``ledger`` (the face), ``identity``, ``operations``,
-``ledger_time`` and ``transactions`` (what is sent), ``receipts``, ``twin_records`` and
-``chain_records`` (what comes back), ``failures`` (what goes wrong), ``nodes``, ``attempts``,
-``seen`` and ``session`` (how one request survives), ``proofs`` (asking for proofs, and verifying
-them), ``light``, ``head_file`` and ``truncation`` (the newest certified head), ``proven_records``,
-``verified_reads`` and ``verified_streams`` (reads that are proven), ``plain_reads`` (reads at a
-node's word), ``connecting``, ``twins``, ``identities``, ``access_records`` and ``access``,
-``operating`` (one node and its operator), ``window`` and ``pipeline`` (many at once), ``following``
-(streams), ``loop_thread``, ``synchronous_twins``, ``synchronous_access``, ``synchronous_operating``
-and ``synchronous`` (the blocking twin), then ``wire``.
-``profile`` says whom to trust, ``channels`` opens every connection, ``certificates`` names what is
-pinned, ``diagnosis`` tells why none is had.
+Read in this order:
+
+* ``ledger``, the connected client, with ``twins``, ``identities``, ``access`` and
+  ``operated_node``; ``connecting`` opens it.
+* ``operations`` and ``proofs`` build the operations to submit and the questions to prove; ``wire``
+  builds their values and requests.
+* ``records/``: the results that calls return.
+* ``connection/``: nodes, retries and errors.
+* ``sending/`` and ``reading/``, which build on those two and do not import each other.
+* ``blocking/``: the blocking client, generated from the asynchronous one.
 
 The public names are listed once, in ``__init__.pyi``. Each is imported on first use, because a node
 and most commands need few of them and every import costs start-up time.

@@ -1,4 +1,4 @@
-"""Who may do what to a twin, and whose it is: changing that, reading it, asking why."""
+"""`ledger.access`: changes, reads and explains a twin's policy, and transfers ownership."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -13,13 +13,15 @@ from twinledger.twins.access_rules import Effect, Permission
 
 
 class AccessControl:
-    """The policies of a ledger's twins, as `ledger.access`.
+    """The policies of a ledger's twins, available as `ledger.access`.
 
-    A path is empty for the whole twin, or `reported/motor`, `desired`, `relationship/feeds/tank-1`;
-    a subject is `everyone`, `everyone:ROLE`, `member:NAME`, `member:NAME:ROLE` or
-    `identity:MEMBER/NAME`. Every change is a transaction of one operation and takes an author who
-    administers the path; where a sign-off guards it, `authors` names all who sign. It raises
-    LedgerError: `Rejected` with ACCESS_DENIED or SIGN_OFF_MISSING among others.
+    A path is empty for the whole twin, or like `reported/motor`, `desired` or
+    `relationship/feeds/tank-1`. A subject is `everyone`, `everyone:ROLE`, `member:NAME`,
+    `member:NAME:ROLE` or `identity:MEMBER/NAME`.
+
+    Every change is a transaction of one operation and needs an author who administers the path. If
+    a sign-off guards the path, `authors` lists all signers. A failed change raises LedgerError, for
+    example `Rejected` with ACCESS_DENIED or SIGN_OFF_MISSING.
     """
 
     def __init__(self, sender: Sender, reads: Reads) -> None:
@@ -38,9 +40,9 @@ class AccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Gives a subject permissions at and below a path, in place of those it was given there.
+        """Grants a subject permissions at and below a path, replacing its previous grant there.
 
-        From the block time `expires_at` on the rule counts no more.
+        The rule ceases to apply at the block time `expires_at`.
         """
         rule = operations.rule(subject, permissions, path=path, expires_at=expires_at)
         operation = operations.put_rule(twin_id, rule, expected_version=expected_version)
@@ -58,9 +60,9 @@ class AccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Takes permissions from a subject at and below a path, whatever is granted there or above.
+        """Denies a subject permissions at and below a path, overriding grants there or above.
 
-        It is a rule too, and stays until it expires or is dropped.
+        A revocation is a rule too: it stays until it expires or is dropped.
         """
         rule = operations.rule(
             subject, permissions, path=path, effect=Effect.REVOKE, expires_at=expires_at
@@ -79,7 +81,7 @@ class AccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Takes the rule with this path, subject and effect out of the policy.
+        """Removes the rule with this path, subject and effect from the policy.
 
         Raises:
             Rejected: RULE_NOT_FOUND among others.
@@ -102,9 +104,9 @@ class AccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Demands that so many of the parties sign what is done at and below a path.
+        """Requires `required` of the parties to sign every change at and below a path.
 
-        It takes the place of the sign-off at that path, if there is one, with its signatures.
+        It replaces an existing sign-off at that path, and then needs that sign-off's signatures.
         """
         sign_off = operations.sign_off(
             required, parties, permissions, path=path, expires_at=expires_at
@@ -121,7 +123,7 @@ class AccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Lifts the sign-off at a path, with the signatures that it demands itself.
+        """Removes the sign-off at a path; this needs the signatures that the sign-off requires.
 
         Raises:
             Rejected: RULE_NOT_FOUND or SIGN_OFF_MISSING among others.
@@ -140,12 +142,16 @@ class AccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Hands a twin over; `authors`: one who may, and an admin or operator of the new owner."""
+        """Transfers a twin to another member.
+
+        `authors` must include an identity that may transfer the twin, and an admin or operator of
+        the new owner.
+        """
         operation = operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
         return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def policy(self, twin_id: str, *, timeout_seconds: float | None = None) -> TwinPolicy:
-        """Reads a twin's policy, as far as the caller may see it; what is `partial` is not proven.
+        """Returns the part of a policy that the caller may see; a `partial` one is not proven.
 
         Raises:
             LedgerError: TWIN_NOT_FOUND.
@@ -160,10 +166,13 @@ class AccessControl:
         identity: str = "",
         timeout_seconds: float | None = None,
     ) -> Explanation:
-        """What an identity may do at a path, and which rule says so; the caller if none is named.
+        """Returns the permissions of an identity at a path, each with the deciding rule.
+
+        Without `identity` it explains the caller's own permissions.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND; ACCESS_DENIED when it
-                is about another, and the caller neither administers the twin nor reads everything.
+            LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND; ACCESS_DENIED if the
+                caller asks about another identity and neither administers the twin nor may read
+                everything.
         """
         return await self._reads.explanation(twin_id, path, identity, timeout_seconds)

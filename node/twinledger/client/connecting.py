@@ -1,4 +1,4 @@
-"""How to connect to a ledger, and how a client's trust in its nodes moves on with it."""
+"""`connect`: opens a client, and keeps its trusted nodes in step with the ledger."""
 
 import asyncio
 import logging
@@ -33,12 +33,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
 
-_LOOK_SECONDS: Final = 4.0
-"""How long connecting waits for a certified head, as a node does for 3 s; reads wait longer."""
+_FIRST_HEAD_SECONDS: Final = 4.0
+"""How long `connect` waits for a certified head (a node waits 3 s for one); reads wait longer."""
 
-_LOOK_EVERY_SECONDS: Final = 15.0
-"""How often a client asks for the head though it reads nothing, to follow whom to trust, and looks
-whether the node that it began with is back."""
+_REFRESH_SECONDS: Final = 15.0
+"""How often a client refreshes the head even without reads, to keep its trusted nodes up to date,
+and checks whether its first node is back."""
 
 _logger = logging.getLogger(__name__)
 
@@ -57,28 +57,28 @@ def connect(
     """Opens a client of a ledger, for use in `async with`.
 
     Args:
-        addresses: Client addresses (host:port) of one or more nodes, in the order they are tried;
-            of a profile's nodes also their ids. Left out: the profile's `first_node`, or else the
-            nearest that answers.
-        profile: The chain and the nodes that are trusted, with their certificates; or its file.
-            A file follows: the nodes in it, once a certified head commits to others; and beside it,
-            named as the file with `.head` after it, the newest head that was verified.
-        identity: Who calls and signs. Without one, nodes answer no call.
-        chain_id: The chain that is meant, 32 bytes or 64 hex digits; left out, the profile's.
-        timeout_seconds: How long each call tries, unless it says otherwise.
-        discover: Also use the other nodes that the profile and the ledger name, when these fail.
-        insecure: Without a profile: speak plaintext, to whoever answers at the addresses. Without
-            `chain_id` the first node is believed. For a devnet that was made so.
-        verify: Have every read proven under a certified head. Without it reads are what a node
-            says: for whoever runs that node.
+        addresses: Client addresses (host:port) of one or more nodes, in the order they are tried.
+            With a profile, node ids work too. Default: the profile's `first_node`, or else the
+            nearest node that answers.
+        profile: The chain and the trusted nodes with their certificates, or the path of a profile
+            file. A file is rewritten when a certified head commits to other nodes, and the newest
+            verified head is saved beside it, with `.head` appended to the name.
+        identity: The identity that calls and signs. Without one, nodes answer no call.
+        chain_id: The expected chain, 32 bytes or 64 hex digits. Default: the profile's.
+        timeout_seconds: The default timeout of each call.
+        discover: Fall back to the other nodes that the profile and the ledger name.
+        insecure: Without a profile, use plaintext and do not authenticate the nodes. Without
+            `chain_id`, the first node's chain is trusted. Meant for an insecure devnet.
+        verify: Prove every read under a certified head. If False, reads trust the node, which suits
+            those who run that node themselves.
 
     Raises:
-        LedgerError: BAD_REQUEST for arguments that do not go together; CONFIG_INVALID for the
-            profile's file; NO_SUCH_NODE when the profile has no such node; WRONG_CHAIN when the
-            node serves another chain; CONNECTION_LOST when no node answers in time; TLS_REQUIRED,
-            TLS_MISSING or CERTIFICATE_MISMATCH when another server answers, or not as it should;
-            HEAD_ROLLED_BACK, HEAD_CONFLICT or what `twinledger verify` would say of a node's head
-            that is not as it must be.
+        LedgerError: BAD_REQUEST for conflicting arguments; CONFIG_INVALID for a bad profile file;
+            NO_SUCH_NODE if the profile has no such node; WRONG_CHAIN if the node serves another
+            chain; CONNECTION_LOST if no node answers in time; TLS_REQUIRED, TLS_MISSING or
+            CERTIFICATE_MISMATCH if the server is another one or its TLS setup differs;
+            HEAD_ROLLED_BACK, HEAD_CONFLICT or an error of `twinledger verify` if a node's head is
+            invalid.
     """
     addresses = [addresses] if isinstance(addresses, str) else addresses
     tokens = ReadTokens(identity)
@@ -92,11 +92,11 @@ def connect(
         profile = Profile.load(file)
     if insecure:
         raise LedgerError(Code.BAD_REQUEST, "the profile says whether plaintext is spoken")
-    meant = _chain_id(chain_id) or profile.chain_id
-    if meant != profile.chain_id:
+    expected_chain_id = _chain_id(chain_id) or profile.chain_id
+    if expected_chain_id != profile.chain_id:
         raise LedgerError(Code.WRONG_CHAIN, f"the profile is of {profile.chain_id.hex()}")
     nodes = _pinned(addresses, profile, tokens, discover)
-    session = Session(nodes, identity, meant, timeout_seconds, profile=profile)
+    session = Session(nodes, identity, expected_chain_id, timeout_seconds, profile=profile)
     chosen = bool(addresses or profile.first_node)
     return _connected(
         _Connector(session, tokens, discover=discover, verify=verify, file=file, chosen=chosen)
@@ -105,17 +105,17 @@ def connect(
 
 def _plain(addresses: Sequence[str], tokens: ReadTokens, insecure: bool) -> Nodes:
     if not insecure:
-        said = "name a profile with the nodes' certificates, or say insecure=True"
-        raise LedgerError(Code.BAD_REQUEST, said)
+        detail = "name a profile with the nodes' certificates, or say insecure=True"
+        raise LedgerError(Code.BAD_REQUEST, detail)
     return Nodes((Endpoint(address) for address in addresses), tokens)
 
 
 def _pinned(
     addresses: Sequence[str], profile: Profile, tokens: ReadTokens, discover: bool
 ) -> Nodes:
-    known = endpoints_of(profile)
-    named = [way for name in addresses for way in endpoints_named(name, known)]
-    return Nodes(named if named and not discover else [*named, *known], tokens)
+    endpoints = endpoints_of(profile)
+    named = [endpoint for name in addresses for endpoint in endpoints_named(name, endpoints)]
+    return Nodes(named if named and not discover else [*named, *endpoints], tokens)
 
 
 def _chain_id(chain_id: str | bytes | None) -> bytes:
@@ -128,15 +128,15 @@ def _chain_id(chain_id: str | bytes | None) -> bytes:
 
 
 @asynccontextmanager
-async def _connected(connecting: "_Connector") -> AsyncIterator[Ledger]:
+async def _connected(connector: "_Connector") -> AsyncIterator[Ledger]:
     try:
-        yield await connecting.connected()
+        yield await connector.connected()
     finally:
-        await connecting.close()
+        await connector.close()
 
 
 class _Connector:
-    """Opens a client, and keeps its trust as the ledger has it while it is open."""
+    """Opens a client and, while it is open, updates its trusted nodes from the ledger."""
 
     def __init__(
         self,
@@ -148,7 +148,7 @@ class _Connector:
         file: Path | None = None,
         chosen: bool = True,
     ) -> None:
-        """`file` is the profile's, when it has one; `chosen` says that somebody chose the node."""
+        """`file` is the profile's path, if any; `chosen` is whether the user chose the node."""
         self._session = session
         self._tokens = tokens
         self._discover = discover
@@ -156,67 +156,67 @@ class _Connector:
         self._file = file
         self._chosen = chosen
         self._named = frozenset(session.nodes.addresses)
-        self._looking: asyncio.Task[None] | None = None
-        self._light = LightClient(session, self._follow)
+        self._refreshing: asyncio.Task[None] | None = None
+        self._light = LightClient(session, self._update_trust)
 
     async def connected(self) -> Ledger:
-        """Finds out which chain is served, and whom to trust.
+        """Learns which chain is served and which nodes to trust, and returns the client.
 
         Raises:
-            LedgerError: as `connect` says.
+            LedgerError: see `connect`.
         """
         session, deadline = self._session, Deadline(self._session.timeout_seconds)
         await session.nodes.connect(deadline.remaining / 2, chosen=self._chosen)
         if session.profile is None or session.profile.insecure:
-            found = await self._served(deadline)
-            self._begin(found.chain_id)
-            # Nothing is encrypted, so an address is no more trusted than whoever told it.
+            response = await self._check_chain(deadline)
+            self._begin(response.chain_id)
+            # Without TLS, an address is only as trustworthy as the node that reported it.
             if self._discover:
-                nodes = Consortium.decode(found.record).nodes
+                nodes = Consortium.decode(response.record).nodes
                 session.nodes.learn(Endpoint(node.client_address) for _, node in nodes)
         else:
             self._begin(session.chain_id)
-            # At once: each of the two costs a round trip.
-            self._looking = asyncio.create_task(self._look())
-            await self._served(deadline)
-            await self._looking
-            if session.time.rests_on_a_claim:
-                await self._hear_the_time(deadline)
-            self._looking = asyncio.create_task(self._keep_looking())
+            # Run both concurrently, as each costs a round trip.
+            self._refreshing = asyncio.create_task(self._refresh_head())
+            await self._check_chain(deadline)
+            await self._refreshing
+            if session.time.is_unproven:
+                await self._ask_for_time(deadline)
+            self._refreshing = asyncio.create_task(self._keep_refreshing())
         reads = VerifiedReads(session, self._light) if self._verify else PlainReads(session)
         return Ledger(session, reads)
 
-    async def _served(self, deadline: Deadline) -> GetConsortiumResponse:
-        """What a node says of the consortium, once one serves the chain that is meant."""
+    async def _check_chain(self, deadline: Deadline) -> GetConsortiumResponse:
+        """Returns the consortium as reported by a node that serves the expected chain."""
         session = self._session
 
         async def attempt(node: RemoteNode, seconds: float) -> GetConsortiumResponse:
             response = await ask_consortium(node, seconds)
             if session.chain_id not in (b"", response.chain_id):
-                said = f"{node.address} serves {response.chain_id.hex()}"
-                raise LedgerError(Code.WRONG_CHAIN, said)
+                detail = f"{node.address} serves {response.chain_id.hex()}"
+                raise LedgerError(Code.WRONG_CHAIN, detail)
             session.time.claim(*_time_of(response))
             return response
 
         return await session.ask(attempt, deadline.remaining)
 
-    async def _hear_the_time(self, deadline: Deadline) -> None:
-        """Has several nodes say what time it is on the ledger, where no certified head tells.
+    async def _ask_for_time(self, deadline: Deadline) -> None:
+        """Learns the ledger's time from several nodes, for when no certified head is available.
 
-        A node that puts it a year ahead has honest ones refuse all that is signed here, and could
-        have it take effect in a year.
+        A single node could report a time one year ahead. Honest nodes would then refuse everything
+        signed here, and the liar could have it executed a year later.
         """
         session = self._session
 
         async def read(node: RemoteNode, seconds: float) -> tuple[int, tuple[int, int]]:
-            said = await ask_consortium(node, seconds)
-            return said.height, _time_of(said)
+            response = await ask_consortium(node, seconds)
+            return response.height, _time_of(response)
 
-        heard = await ask_all(session.nodes, read, min(deadline.remaining, LATE_SECONDS))
-        # So many say the same, or more, that an honest node is among them.
-        least = session.nodes.needed
-        times = sorted((each.answer[0] for each in heard), reverse=True)[least - 1 :] or [0]
-        lifetimes = sorted(each.answer[1] for each in heard)[:least] or [LIFETIME_US]
+        answers = await ask_all(session.nodes, read, min(deadline.remaining, LATE_SECONDS))
+        # Use values that enough nodes report or exceed for an honest one to be among them.
+        needed = session.nodes.needed
+        times = sorted((each.answer[0] for each in answers), reverse=True)[needed - 1 :] or [0]
+        lifetimes = sorted(each.answer[1] for each in answers)[:needed] or [LIFETIME_US]
         session.time.claim(times[0], lifetimes[-1])
 
     def _begin(self, chain_id: bytes) -> None:
@@ -225,58 +225,58 @@ class _Connector:
         self._light.begin(HeadFile.beside(self._file) if self._file else None)
 
     async def close(self) -> None:
-        """Keeps the newest head, where that can be done, and closes the connections."""
-        if self._looking is not None:
-            self._looking.cancel()
-            await asyncio.gather(self._looking, return_exceptions=True)
+        """Saves the newest head if possible, and closes the connections."""
+        if self._refreshing is not None:
+            self._refreshing.cancel()
+            await asyncio.gather(self._refreshing, return_exceptions=True)
         try:
             await self._light.close()
         except LedgerError as error:
-            # Raised, it would take the place of what the caller has done by now.
+            # Raising here would replace the result of the caller's own work.
             _logger.warning("the newest head was not kept: %s", error.message)
         finally:
             await self._session.nodes.close()
 
-    async def _look(self) -> None:
-        """Learns whom to trust by now, where a quorum of the members lets it be known."""
+    async def _refresh_head(self) -> None:
+        """Fetches the newest certified head, if there is one, to update the trusted nodes."""
         try:
-            await self._light.fresh(timeout_seconds=_LOOK_SECONDS, seen=False)
+            await self._light.fresh(timeout_seconds=_FIRST_HEAD_SECONDS, seen=False)
         except LedgerError as error:
             if error.code not in RETRYABLE | TLS_MISCONFIGURED:
                 raise
             # Writing needs no certified head, and a read will ask again.
 
-    async def _keep_looking(self) -> None:
-        """A client that only writes must not miss that its nodes change their certificates."""
+    async def _keep_refreshing(self) -> None:
+        """Refreshes the head regularly, so that a write-only client notices new certificates."""
         while True:
-            await asyncio.sleep(_LOOK_EVERY_SECONDS)
+            await asyncio.sleep(_REFRESH_SECONDS)
             try:
-                await self._session.nodes.go_back()
-                await self._look()
+                await self._session.nodes.return_to_original()
+                await self._refresh_head()
             except LedgerError as error:
-                # A read would raise it; nobody reads now, and other nodes may show what is right.
+                # No read is waiting for this error, and other nodes may have a valid head.
                 _logger.warning("a node's head is refused: %s", error.message)
 
-    async def _follow(self, standing: TrustState) -> None:
+    async def _update_trust(self, trust: TrustState) -> None:
         """Trusts the nodes that a certified head commits to, and no others."""
         profile = self._session.profile
         if profile is None or profile.insecure:
             return
-        nodes = standing.consortium.nodes
+        nodes = trust.consortium.nodes
         self._session.nodes.learn_members({node.client_address: member for member, node in nodes})
-        moved = profile.with_nodes((TrustedNode.of(node) for _, node in nodes), standing.size - 1)
-        if moved.nodes == profile.nodes:
+        updated = profile.with_nodes((TrustedNode.of(node) for _, node in nodes), trust.size - 1)
+        if updated.nodes == profile.nodes:
             return
-        self._session.profile = moved
-        endpoints = endpoints_of(moved)
+        self._session.profile = updated
+        endpoints = endpoints_of(updated)
         if not self._discover:
             endpoints = [each for each in endpoints if each.address in self._named]
         self._session.nodes.follow(endpoints)
         if self._file is not None:
-            await asyncio.to_thread(moved.save, self._file)
+            await asyncio.to_thread(updated.save, self._file)
 
 
-def _time_of(said: GetConsortiumResponse) -> tuple[int, int]:
-    """The newest block's time, and how long a transaction may live after it."""
-    limits = Consortium.decode(said.record).limits
-    return said.block_time_us, limits.max_lifetime_us
+def _time_of(response: GetConsortiumResponse) -> tuple[int, int]:
+    """Returns the newest block's time and the maximum lifetime of a transaction."""
+    limits = Consortium.decode(response.record).limits
+    return response.block_time_us, limits.max_lifetime_us

@@ -1,4 +1,4 @@
-"""Admitting, revoking and reading identities."""
+"""`ledger.identities`: admits, revokes and lists identities, and rotates their keys."""
 
 from collections.abc import AsyncGenerator
 from datetime import datetime
@@ -20,7 +20,7 @@ _PAGE_SIZE = 500
 
 
 class Identities:
-    """A ledger's identities, as `ledger.identities`. Changing them takes an admin of the member."""
+    """A ledger's identities, as `ledger.identities`. Changing them needs an admin of the member."""
 
     def __init__(self, session: Session, sender: Sender, reads: Reads) -> None:
         self._session = session
@@ -40,16 +40,16 @@ class Identities:
     ) -> TransactionReceipt:
         """Admits an identity (member/name) with its Ed25519 public key, 32 bytes.
 
-        It may sign from the block time `valid_from` on and until before `valid_until`; 0 sets no
-        bound, and an admin has none. Another admin is endorsed by this client's identity, and
-        its `Identity.key_proof` is needed.
+        It may sign at block times from `valid_from` up to, but excluding, `valid_until`. 0 sets no
+        bound, and an admin has no bounds. A new admin is endorsed by this client's identity and
+        needs its `Identity.key_proof`.
         """
         endorsement = None
         if role is Role.ADMIN:
             signer, name = self._sender.signer(), names.identity(identity)
-            now = await self._session.read(read_consortium, timeout_seconds)
+            state = await self._session.read(read_consortium, timeout_seconds)
             endorsement = endorse_admin(
-                now.consortium, self._session.chain_id, signer, name, public_key
+                state.consortium, self._session.chain_id, signer, name, public_key
             )
         operation = operations.admit_identity(
             identity, public_key, role, valid_from, valid_until, endorsement, key_proof
@@ -59,7 +59,7 @@ class Identities:
     async def revoke(
         self, identity: str, *, timeout_seconds: float | None = None
     ) -> TransactionReceipt:
-        """Revokes an identity for ever; its name is never used again."""
+        """Revokes an identity permanently; its name is never used again."""
         return await self._sender.commit(operations.revoke_identity(identity), timeout_seconds)
 
     async def rotate(
@@ -71,25 +71,25 @@ class Identities:
         key_proof: bytes = b"",
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Gives an identity another Ed25519 key, 32 bytes; the old one signs nothing more.
+        """Replaces an identity's Ed25519 key, 32 bytes; the old key can no longer sign.
 
-        The identity itself signs, or an admin of its member: `author`, or else this client's own.
-        An admin's new key needs its `Identity.key_proof`.
+        The signer (`author`, by default this client's identity) must be the identity itself or an
+        admin of its member. An admin's new key needs its `Identity.key_proof`.
         """
         signer, name = self._sender.signer(author), names.identity(identity)
-        now, endorsement = await self._session.read(read_consortium, timeout_seconds), None
-        member = now.consortium.member(names.member_of(name))
+        state, endorsement = await self._session.read(read_consortium, timeout_seconds), None
+        member = state.consortium.member(names.member_of(name))
         if member and name in map(member.identity, member.admins):
             endorsement = endorse_admin(
-                now.consortium, self._session.chain_id, signer, name, public_key
+                state.consortium, self._session.chain_id, signer, name, public_key
             )
         operation = rotate_key(name, public_key, endorsement, key_proof)
         return await self._sender.commit(operation, timeout_seconds, [author] if author else [])
 
     def list(self, *, member: str = "", after: str = "") -> AsyncGenerator[IdentityRecord, None]:
-        """Identities in the order of their names, revoked ones too; pages are read as needed.
+        """Yields identities by name, including revoked ones; pages are fetched as needed.
 
-        Each is proven; that none was left out is the nodes' word.
+        Each identity is proven, but the completeness of the list is not.
         """
         request = wire.request(
             consortium_service_pb2.ListIdentitiesRequest,

@@ -1,4 +1,4 @@
-"""The ledger as a client sees it."""
+"""`Ledger`, the connected client: the entry point of every call of the SDK."""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Sequence
@@ -20,7 +20,7 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.sending.pipeline import Pipeline, TransactionInput, outcomes_of
+from twinledger.client.sending.pipeline import Pipeline, TransactionInput, results_of
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
@@ -35,20 +35,20 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.v1 import ledger_service_pb2
 
 WINDOW: Final = 1024
-"""How many transactions `submit_many` keeps in flight unless told otherwise."""
+"""The default number of transactions that `submit_many` keeps in flight."""
 
 
 class Ledger:
     """A connected client.
 
     Attributes:
-        twins: Changing and reading twins.
-        identities: Admitting, revoking and reading identities.
-        access: Who may do what to a twin, and why.
+        twins: Changes and reads twins.
+        identities: Admits, revokes and lists identities.
+        access: Changes, reads and explains the policies of twins.
     """
 
     def __init__(self, session: Session, reads: Reads) -> None:
-        """Use `connect`, which also checks that the nodes serve the chain that is meant."""
+        """Use `connect`, which also checks that the nodes serve the expected chain."""
         self._session = session
         self._sender = sender = Sender(session)
         self._reads = reads
@@ -58,12 +58,12 @@ class Ledger:
 
     @property
     def chain_id(self) -> bytes:
-        """The chain, 32 bytes."""
+        """The chain's id, 32 bytes."""
         return self._session.chain_id
 
     @property
     def identity(self) -> Identity | None:
-        """Who signs unless a call names others."""
+        """The identity that signs unless a call names other authors."""
         return self._session.identity
 
     @property
@@ -73,23 +73,23 @@ class Ledger:
 
     @property
     def profile(self) -> Profile | None:
-        """The nodes that this client trusts now; None when it speaks plaintext to addresses."""
+        """The nodes that this client trusts now; None if it was connected without a profile."""
         return self._session.profile
 
     @property
     def uncertified_height(self) -> int:
-        """The height that a node says to have executed, while what can be proven is much older.
+        """The height that a node claims to have executed while certification lags far behind.
 
-        It is 0 as long as reads are up to date. Otherwise not enough members' nodes have
-        signed yet: reads show the ledger as it was when they last did, and writes go on.
+        It is 0 as long as reads are up to date. Otherwise too few members' nodes have signed recent
+        heads: reads return the last certified state, and writes continue.
         """
         return self._reads.uncertified_height
 
     @property
     def now_us(self) -> int:
-        """What time it is on the ledger: the later of this clock and the newest certified block's.
+        """The ledger's time: the later of the local clock and the newest certified block's time.
 
-        By it transactions, identities, rules and proposals expire.
+        Transactions, identities, rules and proposals expire by this time.
         """
         return self._session.time.now_us
 
@@ -101,7 +101,8 @@ class Ledger:
     ) -> SignedTransaction:
         """Signs a transaction without sending it, as `authors` or as this client's identity.
 
-        It expires after 300 s, or as soon as the members' `max_lifetime_us` has it.
+        By default it expires after 300 s, or earlier if the consortium's `max_lifetime_us` requires
+        it.
         """
         return self._sender.sign(operations, authors, lifetime_seconds)
 
@@ -112,16 +113,16 @@ class Ledger:
         certified: bool = False,
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Signs operations that succeed or fail together, and waits until a block holds them.
+        """Submits operations that succeed or fail together, and waits until they are in a block.
 
-        With `certified` it waits until a quorum of the members has signed a head above that block,
-        and the receipt is proven. Without it the receipt is the node's word, until it is certified.
+        With `certified` it waits until a quorum of the members has signed a head that covers the
+        block, and the receipt is proven. Otherwise the receipt is only the node's claim.
 
         Raises:
-            Rejected: a block holds the transaction, without effect.
-            Expired: no block holds it, and the ledger's time has passed its expiry.
+            Rejected: the transaction is in a block, but had no effect.
+            Expired: it is in no block, and the ledger's time has passed its expiry.
             OutcomeUnknown: a node may have it; `send(error.transaction)` asks again.
-            LedgerError: it was refused and no node has taken it.
+            LedgerError: it was refused, and no node has accepted it.
         """
         return await self.send(
             self.sign(*operations, authors=authors),
@@ -136,7 +137,7 @@ class Ledger:
         certified: bool = False,
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Sends signed bytes, again if need be, and waits as `submit` does.
+        """Sends a signed transaction, repeatedly if necessary, and waits as `submit` does.
 
         Raises:
             LedgerError: as `submit` does.
@@ -152,10 +153,10 @@ class Ledger:
     async def post(
         self, transaction: SignedTransaction, *, timeout_seconds: float | None = None
     ) -> TransactionStatus:
-        """Sends signed bytes and returns as soon as a node has taken charge of them.
+        """Sends a signed transaction and returns as soon as a node has accepted it.
 
         Raises:
-            LedgerError: as `submit` does; that a block rejects it only if one has already.
+            LedgerError: as `submit` does, but `Rejected` only if a block has already rejected it.
         """
         return await self._sender.submit(transaction, Wait.NONE, timeout_seconds)
 
@@ -166,19 +167,19 @@ class Ledger:
         trusted: TrustedHead | None = None,
         timeout_seconds: float | None = None,
     ) -> Proof:
-        """Asks for a proof and verifies it: that it holds, and that it proves what was asked.
+        """Requests a proof, and verifies that it is valid and answers the question.
 
-        It begins at genesis, or at the head that is `trusted`.
+        The proof starts at genesis, or at the `trusted` head.
 
         Raises:
-            LedgerError: what the node refuses, as TWIN_NOT_FOUND, PRUNED, NOT_CERTIFIED; what
-                `twinledger verify` would say of the file; PROOF_TRUNCATED when a recovery cut off
-                the head that is `trusted`; PROOF_INVALID for an answer to another question.
+            LedgerError: the node's refusal, such as TWIN_NOT_FOUND, PRUNED or NOT_CERTIFIED; any
+                error of `twinledger verify`; PROOF_TRUNCATED if a recovery cut off the `trusted`
+                head; PROOF_INVALID if the proof answers another question.
         """
         message = question.to_message(trusted.size if trusted else 0)
 
         async def attempt(node: RemoteNode, seconds: float) -> Proof:
-            async with detecting_truncation(node, seconds, trusted.standing if trusted else None):
+            async with detecting_truncation(node, seconds, trusted.trust if trusted else None):
                 raw = (await node.ledger.Prove(message, timeout=seconds)).bundle
                 return await asyncio.to_thread(verified, raw, question, self.chain_id, trusted)
 
@@ -192,24 +193,26 @@ class Ledger:
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: float | None = None,
     ) -> AsyncGenerator[TransactionResult, None]:
-        """Sends many transactions fast; yields each one's outcome when known, in any order.
+        """Sends many transactions quickly, and yields each result when known, in any order.
 
-        At most `window` are in flight: `items` is asked for more only as outcomes are taken. A
-        plain iterable is read in the event loop, so it must not block. With `Wait.NONE` an
-        outcome only says that a node has taken charge. `timeout_seconds` holds for each.
-        Transactions are independent: what must be ordered belongs into one transaction, or is
-        given once the first outcome is there.
+        At most `window` are in flight: more `items` are read only as results are consumed. A plain
+        iterable is read in the event loop, so it must not block. With `Wait.NONE` a result only
+        means that a node has accepted the transaction. `timeout_seconds` applies to each
+        transaction.
+
+        Transactions are independent. Put operations that must be ordered into one transaction, or
+        supply the second after the first one's result has arrived.
 
         Raises:
-            LedgerError: nothing can be sent any more, and `items` has not ended; what befalls one
-                transaction is in its outcome.
+            LedgerError: nothing can be sent any more, and `items` has not ended. The error of a
+                single transaction is in its result.
         """
         pipeline = self.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
-        async for outcome in outcomes_of(pipeline, self.signed, items):
-            yield outcome
+        async for result in results_of(pipeline, self.signed, items):
+            yield result
 
     def signed(self, item: TransactionInput) -> SignedTransaction:
-        """The signed transaction of an item of `submit_many`."""
+        """Returns an item of `submit_many` as a signed transaction."""
         if isinstance(item, SignedTransaction):
             return item
         return self.sign(*([item] if isinstance(item, Operation) else item))
@@ -221,7 +224,7 @@ class Ledger:
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: float | None = None,
     ) -> Pipeline:
-        """What `submit_many` works with, for callers that add and take in their own rhythm."""
+        """Returns the pipeline behind `submit_many`, for callers that drive it themselves."""
         return Pipeline(
             self._session,
             self._reads.prove_receipt,
@@ -233,17 +236,17 @@ class Ledger:
     async def transaction(
         self, transaction_id: bytes, *, timeout_seconds: float | None = None
     ) -> TransactionStatus:
-        """What a node knows of a transaction; a receipt is proven, once it is certified.
+        """Returns the status of a transaction; a receipt is proven once it is certified.
 
-        That there is none, that it waits or has expired, is the node's word.
+        The stages UNKNOWN, PENDING and EXPIRED are not proven.
 
         Raises:
-            LedgerError: BAD_REQUEST when the id is not 32 bytes.
+            LedgerError: BAD_REQUEST if the id is not 32 bytes.
         """
         return await self._reads.transaction(transaction_id, timeout_seconds)
 
     async def block(self, height: int, *, timeout_seconds: float | None = None) -> Block:
-        """The block at a height; 0 is genesis.
+        """Returns the block at a height; 0 is genesis.
 
         Raises:
             LedgerError: BLOCK_NOT_FOUND.
@@ -255,20 +258,20 @@ class Ledger:
     def blocks(
         self, from_height: int = 0, to_height: int | None = None
     ) -> AsyncGenerator[Block, None]:
-        """Blocks in order, to `to_height` or without end; a lost connection is taken up again."""
+        """Yields blocks in order, up to `to_height` or endlessly; reconnects if necessary."""
         if from_height < 0 or (to_height is not None and to_height < 0):
             raise LedgerError(Code.BAD_REQUEST, "a height is not negative")
         return self._reads.blocks(from_height, to_height)
 
     async def head(self, *, timeout_seconds: float | None = None) -> Head:
-        """The newest block that is certified; without verification, that a node has executed."""
+        """Returns the newest certified block or, with `verify=False`, the newest executed one."""
         return await self._reads.head(timeout_seconds)
 
     async def linearize(self, *, timeout_seconds: float | None = None) -> int:
-        """From now on reads see all that anybody was told before this call; returns the height.
+        """Makes later reads see every write acknowledged to anyone so far; returns the height.
 
-        A majority of the nodes confirms the height, so it takes a leader. Without it reads see all
-        that this client itself was told.
+        A majority of the nodes confirms the height, so this needs a leader. Without it, reads see
+        every write acknowledged to this client.
         """
 
         async def attempt(node: RemoteNode, seconds: float) -> int:
@@ -280,22 +283,22 @@ class Ledger:
         return await self._session.ask(attempt, timeout_seconds)
 
     async def catch_up(self) -> int:
-        """From now on reads see all that several members' nodes have executed; returns the height.
+        """Makes later reads see all that several members' nodes have executed; returns the height.
 
-        Unlike `linearize` it believes no single node, nor can the leader make it fail. But it asks
-        every node, and promises nothing when too few answer within three seconds.
+        Unlike `linearize` it trusts no single node, and the leader cannot make it fail. But it asks
+        every node, and guarantees nothing if too few answer within three seconds.
         """
         height = await executed_height(self._session)
-        self._session.seen.prove(height)  # an honest node has it: no leader may talk it away
+        self._session.seen.prove(height)  # an honest node has it, so no leader can deny it
         return height
 
     def watch(
         self, *twin_ids: str, prefix: str = "", after: Cursor | None = None
     ) -> AsyncGenerator[TwinUpdate, None]:
-        """Updates of these twins, or of ids that begin with `prefix`, or of all; without end.
+        """Yields, endlessly, the updates of these twins, of ids with `prefix`, or of all twins.
 
-        Begins after `after`, or with what comes after its first `anext`. A lost connection is taken
-        up again at the same place: nothing is left out. `update.cursor` is where to resume in
+        It starts after the cursor `after`, or else at its first `anext`. After a lost connection it
+        resumes at the same position, so nothing is left out. Save `update.cursor` to resume in
         another run.
         """
         return self._reads.watch(twin_ids, prefix, after)
@@ -325,32 +328,34 @@ class Ledger:
         admin: Identity | None = None,
         timeout_seconds: float | None = None,
     ) -> KeyEndorsement:
-        """Signs that a witness key takes over from a node's: `update_node` and `replace_node` ask.
+        """Signs the endorsement of a new witness key, which `update_node` and `replace_node` need.
 
         Args:
-            node_id: The node whose witness key goes.
-            public_key: The witness key that comes, 32 bytes.
-            successor_id: The node that has it, when it is another one.
-            admin: Signs, as an admin of the node's member; by default this client's identity.
-            timeout_seconds: For the answer of a node.
+            node_id: The node whose witness key is replaced.
+            public_key: The new witness key, 32 bytes.
+            successor_id: The node that has the new key, if it is another node.
+            admin: The signer, an admin of the node's member; by default this client's identity.
+            timeout_seconds: How long to try to read the consortium.
 
         Raises:
-            LedgerError: NODE_NOT_FOUND; BAD_REQUEST when there is nobody to sign; NOT_AGREED, as
-                `consortium` does.
+            LedgerError: NODE_NOT_FOUND; BAD_REQUEST if there is no signer; NOT_AGREED, as in
+                `consortium`.
         """
         signer = self._sender.signer(admin)
-        # The newest record counts, certified or not: a key may be replaced just because nothing can
-        # be certified without it. One node alone could name a wrong key, and have it refused.
-        now = await self.consortium(allow_uncertified=True, timeout_seconds=timeout_seconds)
+        # Use the newest record even if it is uncertified: the key may be replaced precisely because
+        # certification has stopped. Several nodes must agree on it, since a single one could name a
+        # wrong key and so get the endorsement refused.
+        state = await self.consortium(allow_uncertified=True, timeout_seconds=timeout_seconds)
         successor = NodeId(successor_id or node_id)
         return endorse_witness(
-            now.consortium, self.chain_id, signer, NodeId(node_id), public_key, successor
+            state.consortium, self.chain_id, signer, NodeId(node_id), public_key, successor
         )
 
     async def proposals(self, *, timeout_seconds: float | None = None) -> list[Proposal]:
-        """The newest proposals, at most a thousand, the newest first.
+        """Returns the newest proposals, at most a thousand, newest first.
 
-        While too few members' nodes sign they are as several of them agree, as in `consortium`.
+        While too few members' nodes sign heads, it returns the proposals that several of them
+        report alike, like `consortium` with `allow_uncertified`.
 
         Raises:
             LedgerError: NOT_AGREED.
@@ -358,10 +363,10 @@ class Ledger:
         return await self._reads.proposals(timeout_seconds)
 
     async def evidence(self, *, timeout_seconds: float | None = None) -> list[ListedEvidence]:
-        """What convicts witnesses of signing two histories, checked; the node's and the ledger's.
+        """Returns the checked evidence against witnesses, both the node's own and the ledger's.
 
         Raises:
-            LedgerError: EVIDENCE_INVALID, when the node accuses a key without proof.
+            LedgerError: EVIDENCE_INVALID if the node accuses a key without proof.
         """
 
         async def attempt(node: RemoteNode, seconds: float) -> list[ListedEvidence]:
@@ -370,9 +375,9 @@ class Ledger:
         return await self._session.read(attempt, timeout_seconds)
 
     async def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
-        """How the node that this client talks to is."""
+        """Returns the status of the node that this client currently uses."""
         return await self._session.ask(read_status, timeout_seconds)
 
     def node(self, name: str) -> OperatedNode:
-        """One node, by its id or client address: for the admins and operators of its member."""
+        """Returns one node, by id or client address, for its member's admins and operators."""
         return OperatedNode(self._session, name)

@@ -1,6 +1,6 @@
-"""What operators ask of one node: how it is, to hand leadership over, to drain, to shut others out.
+"""An operator's calls to one node: status, leadership transfer, draining and shutting out.
 
-No other node answers in its place: such a call is for the node it names or for none.
+These calls never fall back to another node.
 """
 
 import asyncio
@@ -23,11 +23,11 @@ _POLL_SECONDS: Final = 0.1
 
 @dataclass(frozen=True, slots=True)
 class Leadership:
-    """Who leads now.
+    """The current leader.
 
     Attributes:
-        leader_id: The node.
-        term: The term it leads.
+        leader_id: The leader's node id.
+        term: The term in which it leads.
     """
 
     leader_id: str
@@ -36,11 +36,11 @@ class Leadership:
 
 @dataclass(frozen=True, slots=True)
 class ShutOut:
-    """Whom a node shuts out.
+    """The members that a node shuts out.
 
     Attributes:
         members: Their names.
-        warnings: What that means for the node, a sentence each.
+        warnings: The consequences for the node, one sentence each.
     """
 
     members: tuple[str, ...]
@@ -56,20 +56,20 @@ class OperatedNode:
         self._name = name
 
     async def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
-        """How it is; auditors and the staff of other members may ask too."""
+        """Returns the node's status; auditors and other members' staff may ask for it too."""
         return await self._run(read_status, timeout_seconds)
 
     async def transfer_leadership(
         self, to: str | None = None, *, timeout_seconds: float | None = None
     ) -> Leadership:
-        """Has it hand leadership to another node and waits until that leads.
+        """Transfers this node's leadership to another node, and waits until that node leads.
 
         Args:
-            to: The id of the node that shall lead; None for the one that is furthest.
+            to: The id of the new leader; None for the most up-to-date node.
             timeout_seconds: How long to try.
 
         Raises:
-            LedgerError: NOT_LEADING; TRANSFER_FAILED, and then it leads as before.
+            LedgerError: NOT_LEADING; TRANSFER_FAILED, in which case this node remains the leader.
         """
 
         async def attempt(node: RemoteNode, seconds: float) -> Leadership:
@@ -80,12 +80,12 @@ class OperatedNode:
         return await self._run(attempt, timeout_seconds)
 
     async def call_for_another_leader(self, *, timeout_seconds: float | None = None) -> Leadership:
-        """Has a node that follows call for another leader, and waits until there is one.
+        """Makes this follower call for another leader, and waits until there is one.
 
-        The leader goes when the nodes of a majority of those who order call, each for itself.
+        The leader is replaced once a majority of the voting nodes have each made this call.
 
         Raises:
-            LedgerError: TRANSFER_FAILED, naming who called.
+            LedgerError: TRANSFER_FAILED, naming the nodes that have called.
         """
         deadline = Deadline(self._seconds(timeout_seconds))
 
@@ -94,23 +94,23 @@ class OperatedNode:
             answer = await node.operator.TransferLeadership(request, timeout=seconds)
             return answer.leader_id, answer.callers
 
-        before, callers = await self._run(attempt, deadline.remaining)
+        previous_leader, callers = await self._run(attempt, deadline.remaining)
         while deadline.remaining > _POLL_SECONDS:
             status = await self.status(timeout_seconds=deadline.remaining)
-            if status.leader_id not in (None, before):
+            if status.leader_id not in (None, previous_leader):
                 return Leadership(status.leader_id or "", status.term)
             await asyncio.sleep(_POLL_SECONDS)
-        said = f"{before} leads on; the calls of {', '.join(callers)} are too few"
-        raise LedgerError(Code.TRANSFER_FAILED, said)
+        detail = f"{previous_leader} leads on; the calls of {', '.join(callers)} are too few"
+        raise LedgerError(Code.TRANSFER_FAILED, detail)
 
     async def drain(self, *, timeout_seconds: float | None = None) -> None:
-        """Has it take no more writes, and waits until it is safe to stop.
+        """Makes the node refuse new writes, and waits until it is safe to stop.
 
-        It hands over leadership and ends what it has begun; reads go on. It drains until it is
-        started again, or until `take_writes`, also when this raises.
+        The node hands over leadership and finishes its current work; reads continue. It keeps
+        draining until a restart or `take_writes`, even if this call raises.
 
         Raises:
-            LedgerError: NOT_DRAINED, saying what it still waits for.
+            LedgerError: NOT_DRAINED, naming what the node still waits for.
         """
         deadline = Deadline(self._seconds(timeout_seconds))
         while waits_for := await self._drain(undo=False, seconds=deadline.remaining):
@@ -119,19 +119,19 @@ class OperatedNode:
             await asyncio.sleep(_POLL_SECONDS)
 
     async def take_writes(self, *, timeout_seconds: float | None = None) -> None:
-        """Ends its draining."""
+        """Ends draining, so that the node accepts writes again."""
         await self._drain(undo=True, seconds=self._seconds(timeout_seconds))
 
     async def shut_out(self, member: str, *, timeout_seconds: float | None = None) -> ShutOut:
-        """Has it neither hear nor call a member's nodes, until `hear_again` or their removal.
+        """Stops all traffic with a member's nodes, until `hear_again` or their removal.
 
         Raises:
-            LedgerError: MEMBER_NOT_FOUND; BAD_REQUEST for the member that runs it.
+            LedgerError: MEMBER_NOT_FOUND; BAD_REQUEST for the node's own member.
         """
         return await self._shut_out(member, undo=False, seconds=self._seconds(timeout_seconds))
 
     async def hear_again(self, member: str, *, timeout_seconds: float | None = None) -> ShutOut:
-        """Has it hear and call a member's nodes again."""
+        """Resumes traffic with a member's nodes after `shut_out`."""
         return await self._shut_out(member, undo=True, seconds=self._seconds(timeout_seconds))
 
     async def _shut_out(self, member: str, *, undo: bool, seconds: float) -> ShutOut:

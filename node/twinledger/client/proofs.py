@@ -1,4 +1,4 @@
-"""Proofs: what can be asked to be proven, and the files that prove it.
+"""Questions for `Ledger.prove`, and the verified proofs that answer them.
 
 proof = await ledger.prove(proofs.twin("pump-7"))
 proof.save("pump-7.proof")
@@ -25,16 +25,16 @@ from twinledger.v1 import ledger_service_pb2 as pb
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """What is to be proven; the functions of this module make it."""
+    """A request for a proof; the functions of this module build it."""
 
     kind: str
     fields: dict[str, Any]
 
     def to_message(self, trusted_size: int) -> pb.ProveRequest:
-        """Writes it for the wire.
+        """Returns the protobuf request.
 
         Raises:
-            LedgerError: BAD_REQUEST when a value fits no message.
+            LedgerError: BAD_REQUEST if a value does not fit its field.
         """
         claim = request(_MESSAGES[self.kind], **self.fields)
         return request(pb.ProveRequest, trusted_size=trusted_size, **{self.kind: claim})
@@ -57,17 +57,17 @@ _MESSAGES: dict[str, Any] = {
 
 
 def head() -> Question:
-    """The newest certified head, and who was in the consortium then."""
+    """Asks for the newest certified head and the consortium at that head."""
     return Question("head", {})
 
 
 def twin(twin_id: str, *, at: int | None = None) -> Question:
-    """A whole twin after the block of height `at`, by default the newest certified one."""
+    """Asks for a whole twin at height `at`, by default at the newest certified height."""
     return Question("twin", {"twin_id": twin_id, "height": at})
 
 
 def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
-    """One property or relationship of a twin, or that it has none; the others stay hidden.
+    """Asks for one property or relationship, or its absence; the others stay hidden.
 
     `key` is `reported/PATH`, `desired/PATH` or `relationship/NAME/TARGET`.
     """
@@ -75,45 +75,45 @@ def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
 
 
 def absent(twin_id: str, *, at: int | None = None) -> Question:
-    """That there is no such twin."""
+    """Asks for proof that a twin does not exist."""
     return Question("absent", {"twin_id": twin_id, "height": at})
 
 
 def history(twin_id: str, *, at: int | None = None) -> Question:
-    """A twin's passport: all of it, and every update that it ever had."""
+    """Asks for a twin's passport: the whole twin and every update it has had."""
     return Question("history", {"twin_id": twin_id, "height": at})
 
 
 def silence(twin_id: str, after: int, until: int | None = None) -> Question:
-    """That a twin had no update after the block of one height until that of another."""
+    """Asks for proof that a twin had no update after height `after`, up to height `until`."""
     fields = {"twin_id": twin_id, "from_height": after, "to_height": until}
     return Question("silence", fields)
 
 
 def transaction(transaction_id: bytes) -> Question:
-    """That a block holds a transaction, and what became of it."""
+    """Asks for proof that a transaction is in a block, with its receipt."""
     return Question("transaction", {"transaction_id": transaction_id})
 
 
 def readable_twin(twin_id: str) -> Question:
-    """A whole twin, or as much of it as may be read: then the claim is of kind parts."""
+    """Asks for a whole twin, or else for the readable part of it, as a claim of kind parts."""
     return Question("twin", {"twin_id": twin_id, "readable": True})
 
 
 def block(height: int) -> Question:
-    """A whole block."""
+    """Asks for a whole block."""
     return Question("block", {"height": height})
 
 
 def state(keys: Iterable[bytes], *, at: int | None = None) -> Question:
-    """What keys of the state have (docs/formats, "State"), or that they have nothing."""
+    """Asks for the values of state keys (docs/formats, "State"), or for their absence."""
     return Question("state", {"keys": sorted(set(keys)), "height": at})
 
 
 def parts(wanted: Mapping[str, Iterable[str]], *, at: int | None = None) -> Question:
-    """Records of twins by id, and of each the properties and relationships at some keys.
+    """Asks for twins' records by id, each with the properties and relationships at some keys.
 
-    What is not there, or may not be read, is left out of the answer.
+    The answer omits whatever does not exist or may not be read.
     """
     twins = [
         pb.TwinPart(twin_id=twin_id, keys=sorted(set(keys))) for twin_id, keys in wanted.items()
@@ -122,51 +122,51 @@ def parts(wanted: Mapping[str, Iterable[str]], *, at: int | None = None) -> Ques
 
 
 def updates(twin_id: str, *, after_version: int = 0, page_size: int = 100) -> Question:
-    """The transactions of a twin's updates, as many as fit, as far as they may be read."""
+    """Asks for the readable transactions behind a twin's updates, as many as fit."""
     fields = {"twin_id": twin_id, "after_version": after_version, "page_size": page_size}
     return Question("updates", fields)
 
 
 def block_transactions(height: int, indexes: Iterable[int] = ()) -> Question:
-    """Some transactions of a block, as far as they may be read; without any, its header alone."""
+    """Asks for some readable transactions of a block; without indexes, for its header alone."""
     return Question("block_transactions", {"height": height, "indexes": sorted(set(indexes))})
 
 
 @dataclass(frozen=True, slots=True)
 class TrustedHead:
-    """A head that was verified: proofs may begin at it instead of at genesis."""
+    """A verified head, at which later proofs may start instead of at genesis."""
 
-    standing: TrustState
+    trust: TrustState
 
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> "TrustedHead":
-        """Reads the file of a proof of a head that was verified before.
+        """Loads a previously verified proof of a head from a file.
 
         Raises:
-            LedgerError: as `verify` does; PROOF_NOT_ANCHORED when it proves something else.
+            LedgerError: as `verify` does; PROOF_NOT_ANCHORED if the file proves something else.
         """
         return cls(trusted_head(Path(path).read_bytes()))
 
     @property
     def size(self) -> int:
-        """How many blocks it covers, genesis included."""
-        return self.standing.size
+        """The number of blocks that it covers, including genesis."""
+        return self.trust.size
 
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """A bundle that was verified.
+    """A verified bundle.
 
     Attributes:
         raw: The file's bytes.
-        proven: What it proves, by whom, as of when, and what not.
+        proven: The proven statement, its signers, its time and its limits.
     """
 
     raw: bytes
     proven: Proven
 
     def save(self, path: str | os.PathLike[str]) -> None:
-        """Writes the file; when there is no room, one that was there before stays as it was.
+        """Writes the file; if the disk is full, an existing file stays unchanged.
 
         Raises:
             OSError: it cannot be written.
@@ -179,38 +179,37 @@ class Proof:
 
     @property
     def trusted_head(self) -> TrustedHead | None:
-        """Of a proof of a head: the head, to begin later proofs at."""
+        """The head at which later proofs may start, if this is the proof of a head."""
         return None if self.proven.trusted is None else TrustedHead(self.proven.trusted)
 
 
 def verified(raw: bytes, question: Question, chain_id: bytes, trusted: TrustedHead | None) -> Proof:
-    """The answer to a question, when it proves just that.
+    """Verifies a bundle, checks that it answers the question, and returns it as a proof.
 
     Raises:
-        LedgerError: as `twinledger.proofs.verify` does; PROOF_INVALID when it proves something
-            else.
+        LedgerError: as `twinledger.proofs.verify` does; PROOF_INVALID if it proves something else.
     """
-    proven = verify(raw, chain_id, trusted.standing if trusted else None)
+    proven = verify(raw, chain_id, trusted.trust if trusted else None)
     if not answers(Bundle.decode(raw).claim, question):
         raise LedgerError(Code.PROOF_INVALID, "it proves something else than was asked")
     return Proof(raw, proven)
 
 
 def answers(claim: Any, question: Question) -> bool:
-    """Whether a claim is about what was asked."""
+    """Returns whether a claim answers the question."""
     if claim.kind not in _KINDS.get(question.kind, (question.kind,)):
         return False
     if claim.kind == "parts" and question.kind == "twin":
         return [each.id for each in claim.twins] == [question.fields["twin_id"]]
-    asked = {name: value for name, value in question.fields.items() if value is not None}
-    return all(_ABOUT[question.kind, name](claim, value) for name, value in asked.items())
+    fields = {name: value for name, value in question.fields.items() if value is not None}
+    return all(_MATCHES[question.kind, name](claim, value) for name, value in fields.items())
 
 
-def _height(shown: Any) -> int:
-    return BlockHeader.decode(shown.block.header).height
+def _height(part: Any) -> int:
+    return BlockHeader.decode(part.block.header).height
 
 
-def _at(claim: Any, height: int) -> bool:
+def _has_height(claim: Any, height: int) -> bool:
     return _height(claim.twin if hasattr(claim, "twin") else claim) == height
 
 
@@ -222,12 +221,12 @@ def _anything(_claim: Any, _value: Any) -> bool:
     return True
 
 
-def _asked_parts(claim: Any, twins: Sequence[pb.TwinPart]) -> bool:
-    """Nothing that was not asked for; what is left out is not there, or hidden."""
-    asked = {part.twin_id: set(part.keys) for part in twins}
+def _only_requested_parts(claim: Any, twins: Sequence[pb.TwinPart]) -> bool:
+    """Returns whether all parts were requested; omitted ones are absent or hidden."""
+    requested = {part.twin_id: set(part.keys) for part in twins}
     return all(
-        each.id in asked
-        and {leaf.leaf.key.decode("ascii") for leaf in each.leaves} <= asked[each.id]
+        each.id in requested
+        and {leaf.leaf.key.decode("ascii") for leaf in each.leaves} <= requested[each.id]
         for each in claim.twins
     )
 
@@ -241,14 +240,14 @@ _KINDS: dict[str, tuple[str, ...]] = {
     "updates": ("transactions",),
     "block_transactions": ("transactions",),
 }
-"""What kinds of claim answer a question of a kind, where it is not just that one."""
+"""The kinds of claim that answer a kind of question, where the names differ."""
 
-_ABOUT: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
+_MATCHES: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
     **{
         (kind, "twin_id"): _same_id for kind in ("twin", "property", "absent", "history", "silence")
     },
     **{
-        (kind, "height"): _at
+        (kind, "height"): _has_height
         for kind in ("twin", "property", "absent", "history", "block", "state", "parts")
     },
     ("twin", "readable"): _anything,
@@ -259,12 +258,12 @@ _ABOUT: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
         transaction_id(signed_transactions.split(claim.transaction).body) == asked
     ),
     ("state", "keys"): lambda claim, keys: [each.key for each in claim.values] == keys,
-    ("parts", "twins"): _asked_parts,
-    # Whose updates they are, and which, is for the reader of their receipts.
+    ("parts", "twins"): _only_requested_parts,
+    # The code that reads the receipts checks the twin and the versions.
     ("updates", "twin_id"): _anything,
     ("updates", "after_version"): _anything,
     ("updates", "page_size"): _anything,
     ("block_transactions", "height"): _one_block,
     ("block_transactions", "indexes"): _anything,
 }
-"""By kind and field of a question: whether a claim is about that."""
+"""For each kind and field of a question, the check that a claim matches the field's value."""

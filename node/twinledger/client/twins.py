@@ -1,4 +1,4 @@
-"""Changing and reading twins."""
+"""`ledger.twins`: changes and reads twins."""
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from datetime import datetime
@@ -16,7 +16,7 @@ _PAGE_SIZE = 500
 
 
 class Direction(Enum):
-    """Which way to follow relationships."""
+    """The direction in which a trace follows relationships."""
 
     DOWNSTREAM = "downstream"
     UPSTREAM = "upstream"
@@ -29,11 +29,11 @@ _DIRECTIONS = {
 
 
 class Twins:
-    """A ledger's twins, as `ledger.twins`.
+    """A ledger's twins, available as `ledger.twins`.
 
-    Every change is a transaction of one operation: it returns the receipt once the change stands in
-    a block, and raises LedgerError otherwise (`Rejected` when a block holds it without effect,
-    `OutcomeUnknown` when the deadline passed first).
+    Every change is a transaction of one operation. It returns the receipt once the change is in a
+    block, and raises LedgerError otherwise: `Rejected` if it is in a block but had no effect,
+    `OutcomeUnknown` if the deadline passed first.
     """
 
     def __init__(self, sender: Sender, reads: Reads) -> None:
@@ -45,12 +45,12 @@ class Twins:
         twin_id: str,
         *,
         model: str = "",
-        set: Mapping[str, Value] | None = None,  # noqa: A002 - reads as the operation does
+        set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
         desired: Mapping[str, Value] | None = None,
         observed_at: datetime | int | None = None,
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Creates a twin with its first properties, by path: reported in `set`, and `desired`."""
+        """Creates a twin with reported (`set`) and `desired` properties, each keyed by path."""
         changes = operations.changes_of(reported=set, desired=desired)
         operation = operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)
         return await self._sender.commit(operation, timeout_seconds)
@@ -59,7 +59,7 @@ class Twins:
         self,
         twin_id: str,
         *,
-        set: Mapping[str, Value] | None = None,  # noqa: A002 - reads as the operation does
+        set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
         delete: Iterable[str] = (),
         increment: Mapping[str, float] | None = None,
         desired: Mapping[str, Value] | None = None,
@@ -115,16 +115,16 @@ class Twins:
         expected_version: int | None = None,
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Ends a twin's life; `successor` names the twin that takes its place."""
+        """Retires a twin; `successor` names the twin that replaces it."""
         operation = operations.retire_twin(
             twin_id, successor=successor, expected_version=expected_version
         )
         return await self._sender.commit(operation, timeout_seconds)
 
     async def get(self, twin_id: str, *, timeout_seconds: float | None = None) -> Twin:
-        """Reads a twin, never older than this client's last receipt.
+        """Returns a twin, in a state no older than this client's last receipt.
 
-        What this identity may not read of it is left out, and the twin is `partial`.
+        Parts that this identity may not read are omitted, and the twin is then `partial`.
 
         Raises:
             LedgerError: TWIN_NOT_FOUND.
@@ -140,10 +140,10 @@ class Twins:
         only_active: bool = False,
         after: str = "",
     ) -> AsyncGenerator[Twin, None]:
-        """Twins in the order of their ids, without properties and relationships.
+        """Yields twins in the order of their ids, without properties and relationships.
 
-        Pages are read as they are needed, each as of its own height. Each twin is proven; that
-        none was left out is the nodes' word.
+        Pages are fetched as needed, each at its own height. Each twin is proven, but the
+        completeness of the list is not.
         """
         request = wire.request(
             twin_service_pb2.ListTwinsRequest,
@@ -157,10 +157,10 @@ class Twins:
         return self._reads.twins(request)
 
     def history(self, twin_id: str, *, after_version: int = 0) -> AsyncGenerator[TwinUpdate, None]:
-        """A twin's updates, oldest first, up to the version it has when this is called, or later.
+        """Yields a twin's updates, oldest first, at least up to its version when called.
 
-        Each is proven, and that none is missing; where this identity may not read all of an
-        update, it is `withheld`.
+        Each update is proven, and so is that none is missing. An update that this identity may not
+        read completely is `withheld`.
 
         Raises:
             LedgerError: TWIN_NOT_FOUND.
@@ -183,10 +183,9 @@ class Twins:
         max_twins: int = 10_000,
         timeout_seconds: float | None = None,
     ) -> Trace:
-        """What lies down or up the relationships, following only `names` when any are given.
+        """Returns the twins reachable over relationships, or only over those in `names`, if any.
 
-        Each twin and relationship is proven; that none was left out, and `truncated`, are the
-        node's word.
+        Each twin and relationship is proven; completeness and `truncated` are not.
         """
         request = wire.request(
             twin_service_pb2.TraceRequest,

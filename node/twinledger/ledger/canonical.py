@@ -38,10 +38,10 @@ class Timestamp:
     us: int
 
 
-CanonicalValue: TypeAlias = (
-    "bool | int | float | str | bytes | Timestamp"
-    " | list[CanonicalValue] | dict[str, CanonicalValue] | None"
-)
+# One line, with the recursion in aliases of its own: pyright cannot resolve it otherwise.
+CanonicalValue: TypeAlias = "bool | int | float | str | bytes | Timestamp | _List | _Map | None"
+_List: TypeAlias = list[CanonicalValue]
+_Map: TypeAlias = dict[str, CanonicalValue]
 
 
 def encode(value: CanonicalValue) -> bytes:

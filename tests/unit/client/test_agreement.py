@@ -131,7 +131,7 @@ async def test_an_endorsement_names_the_key_that_members_agree_on(nodes) -> None
 async def test_members_govern_before_anything_was_ever_certified(nodes, monkeypatch) -> None:
     """Founders who are late must not keep the others from replacing a node or voting."""
     monkeypatch.setattr(agreement, "_AGREE_SECONDS", 10.0)
-    monkeypatch.setattr(connecting, "_LOOK_SECONDS", 0.1)
+    monkeypatch.setattr(connecting, "_FIRST_HEAD_SECONDS", 0.1)
     monkeypatch.setattr(verified_reads, "_FIRST_SECONDS", 0.1)
     up = nodes(3)
     async with connect([each.address for each in up], insecure=True) as ledger:

@@ -113,17 +113,17 @@ async def test_a_client_goes_back_to_its_first_node_and_each_time_later(nodes: N
     known = Known([Endpoint(own.address), Endpoint(other.address)], ReadTokens(None))
     await known.connect(GIVE_UP_SECONDS, chosen=True)
     for looks in (1, 2, 4):
-        known.leave(known.current)
+        known.demote(known.current)
         for _ in range(looks):
             assert known.current.address == other.address
-            await known.go_back()
+            await known.return_to_original()
         assert known.current.address == own.address
     connection = known.current.channel
     own.stop()
     await until(lambda: connection.get_state() is not grpc.ChannelConnectivity.READY)
-    known.leave(known.current)
+    known.demote(known.current)
     for _ in range(10):
-        await known.go_back()
+        await known.return_to_original()
     assert known.current.address == other.address
     await known.close()
 

@@ -79,7 +79,7 @@ async def test_one_node_does_not_say_what_time_it_is_where_nothing_is_certified(
     identity: Identity, monkeypatch: pytest.MonkeyPatch, liars: tuple[int, ...]
 ) -> None:
     """Honest nodes would refuse what is signed by its time, and it would hold for a year."""
-    monkeypatch.setattr(connecting, "_LOOK_SECONDS", 0.1)
+    monkeypatch.setattr(connecting, "_FIRST_HEAD_SECONDS", 0.1)
     monkeypatch.setattr(connecting, "LATE_SECONDS", GIVE_UP_SECONDS)
     clock.put_into(ledger_time, monkeypatch)
     block_time_us = time.time_ns() // 1000 + 3600 * SECOND_US

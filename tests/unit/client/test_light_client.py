@@ -249,7 +249,7 @@ async def test_an_old_answer_is_never_taken_for_a_fresh_one(serve, size, code) -
 async def test_a_client_asks_from_the_head_where_the_last_process_stood(serve, tmp_path) -> None:
     node = serve()
     path = profile_of(tmp_path, node)
-    HeadFile.beside(path).keep(*proof(6))
+    HeadFile.beside(path).save(*proof(6))
     async with connect(profile=path) as ledger:
         await ledger.twins.get("tank-1")
     assert node.asked[0].trusted_size == 6
@@ -292,7 +292,7 @@ def test_the_file_keeps_the_newer_head_whoever_writes_last(tmp_path: Path) -> No
     file = HeadFile(tmp_path / "profile.head")
     assert file.load(grown().genesis.chain_id) is None
     for size, kept in ((4, 4), (9, 9), (7, 9), (9, 9), (SIZE, SIZE)):
-        file.keep(*proof(size))
+        file.save(*proof(size))
         found = file.load(grown().genesis.chain_id)
         assert found is not None
         assert found.size == kept
@@ -301,7 +301,7 @@ def test_the_file_keeps_the_newer_head_whoever_writes_last(tmp_path: Path) -> No
 def test_of_two_who_write_at_once_the_newer_head_is_kept(tmp_path: Path, monkeypatch) -> None:
     """The older one has compared with what is there, and not written yet, when the newer comes."""
     file = HeadFile(tmp_path / "profile.head")
-    newer = Thread(target=file.keep, args=proof(9))
+    newer = Thread(target=file.save, args=proof(9))
 
     def meanwhile(path: Path, raw: bytes) -> None:
         if newer.ident is None:
@@ -310,7 +310,7 @@ def test_of_two_who_write_at_once_the_newer_head_is_kept(tmp_path: Path, monkeyp
         replace_file(path, raw)
 
     monkeypatch.setattr(head_file_module, "replace_file", meanwhile)
-    file.keep(*proof(4))
+    file.save(*proof(4))
     newer.join()
     found = file.load(grown().genesis.chain_id)
     assert found is not None
@@ -319,12 +319,12 @@ def test_of_two_who_write_at_once_the_newer_head_is_kept(tmp_path: Path, monkeyp
 
 def test_a_write_that_is_cut_short_leaves_the_old_file_whole(tmp_path, monkeypatch) -> None:
     file = HeadFile(tmp_path / "profile.head")
-    file.keep(*proof(4))
+    file.save(*proof(4))
     before = file.path.read_bytes()
     with monkeypatch.context() as broken:
         broken.setattr("twinledger.files.durable.os.fsync", _disk_full)
         with refused(Code.CONFIG_INVALID, "No space left"):
-            file.keep(*proof(9))
+            file.save(*proof(9))
     assert file.path.read_bytes() == before
     assert list(tmp_path.iterdir()) == [file.path]
 
@@ -333,14 +333,14 @@ def test_a_file_that_is_damaged_or_of_another_chain_is_refused_and_not_overwritt
     file, chain_id = HeadFile(tmp_path / "profile.head"), grown().genesis.chain_id
     raw, standing = proof(9)
     with refused(Code.WRONG_CHAIN):
-        file.keep(raw, standing)
+        file.save(raw, standing)
         file.load(bytes(32))
     for damaged in (b"", raw[:-1], raw[:400] + bytes([raw[400] ^ 1]) + raw[401:]):
         file.path.write_bytes(damaged)
         with refused(Code.CONFIG_INVALID, str(file.path)):
             file.load(chain_id)
         with refused(Code.CONFIG_INVALID):
-            file.keep(raw, standing)
+            file.save(raw, standing)
         assert file.path.read_bytes() == damaged
 
 

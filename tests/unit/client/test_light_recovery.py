@@ -58,7 +58,7 @@ def recovered_twice() -> World:
 def standing_at(folder: Path, node: ProvingNode, size: int) -> Path:
     """A profile with the new nodes in the place of an older one, whose newest head was kept."""
     path = profile_of(folder, node)
-    HeadFile.beside(path).keep(*proof_of_head(size))
+    HeadFile.beside(path).save(*proof_of_head(size))
     return path
 
 
@@ -69,7 +69,7 @@ async def test_a_head_up_to_the_fork_leads_through_the_recovery(node, tmp_path, 
     async with connect(profile=path) as ledger:
         assert (await ledger.twins.get("tank-1")).height == recovered_world().size - 1
     kept = TrustedHead.load(f"{path}.head")
-    assert (kept.size, kept.standing.consortium.epoch) == (recovered_world().size, 1)
+    assert (kept.size, kept.trust.consortium.epoch) == (recovered_world().size, 1)
     assert [request.trusted_size for request in node.asked] == [size]
     # And from there on, within the epoch.
     async with connect(profile=path) as ledger:
@@ -93,7 +93,7 @@ async def test_a_head_above_the_fork_is_never_given_up_and_the_truncation_is_nam
         with refused(Code.PROOF_TRUNCATED, SIGNED):
             await ledger.consortium()
     kept = TrustedHead.load(f"{path}.head")
-    assert (kept.size, kept.standing.consortium.epoch) == (size, 0)
+    assert (kept.size, kept.trust.consortium.epoch) == (size, 0)
 
 
 @looped

@@ -312,11 +312,11 @@ async def test_answers_that_cannot_be_read_are_replaced_by_the_next_nodes(
         assert (await ledger.twins.retire("pump-7")).committed
     for read in READS:
         async with first_garbage() as ledger:
-            ledger._session.nodes.leave(ledger._session.nodes.current)
+            ledger._session.nodes.demote(ledger._session.nodes.current)
             assert ledger._session.nodes.current.address == garbage
             assert await read(ledger)
     async with first_garbage() as ledger:
-        ledger._session.nodes.leave(ledger._session.nodes.current)
+        ledger._session.nodes.demote(ledger._session.nodes.current)
         assert len([each.receipt async for each in ledger.submit_many(items)]) == 3
 
 

@@ -83,7 +83,7 @@ async def test_a_write_is_not_forgotten_for_answers_that_were_given_before_it() 
 
     services: Any = Asked()
     nodes = [replace(RemoteNode.at(each, tokens), ledger=services) for each in others]
-    await asyncio.gather(*(session._doubt(node) for node in nodes))
+    await asyncio.gather(*(session._check_seen_height(node) for node in nodes))
     assert session.seen.height == 8
     for node in nodes:
         await node.channel.close(None)

@@ -81,6 +81,6 @@ async def test_it_takes_three_members_to_have_a_height_given_up() -> None:
         session.seen.claim(9, session.nodes.endpoints[-1])
         for each in session.nodes.endpoints[:4]:
             node = SimpleNamespace(endpoint=each, address=each.address, ledger=service)
-            await session._doubt(cast("Any", node))
+            await session._check_seen_height(cast("Any", node))
             heights.append(session.seen.height)
     assert heights == [9, 9, 9, 5]

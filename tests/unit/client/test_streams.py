@@ -138,7 +138,7 @@ def test_a_cursor_inside_a_transaction_repeats_rather_than_drops() -> None:
         )
 
     block = [message(7, 0, "a"), message(7, 2, "b"), message(7, 2, "c"), message(7, 3, "d")]
-    updates = updates_of_block(block, before=Cursor(6, 9))
+    updates = updates_of_block(block, previous=Cursor(6, 9))
     assert [(u.twin_id, u.cursor) for u in updates] == [
         ("a", Cursor(7, 0)),
         ("b", Cursor(7, 0)),

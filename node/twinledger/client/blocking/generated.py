@@ -56,7 +56,7 @@ class SyncTwins:
         observed_at: datetime | int | None = None,
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Creates a twin with its first properties, by path: reported in `set`, and `desired`.
+        """Creates a twin with reported (`set`) and `desired` properties, each keyed by path.
 
         See `Twins.create`.
         """
@@ -154,7 +154,7 @@ class SyncTwins:
         expected_version: int | None = None,
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Ends a twin's life; `successor` names the twin that takes its place.
+        """Retires a twin; `successor` names the twin that replaces it.
 
         See `Twins.retire`.
         """
@@ -168,7 +168,7 @@ class SyncTwins:
         )
 
     def get(self, twin_id: str, *, timeout_seconds: float | None = None) -> Twin:
-        """Reads a twin, never older than this client's last receipt.
+        """Returns a twin, in a state no older than this client's last receipt.
 
         See `Twins.get`.
         """
@@ -183,7 +183,7 @@ class SyncTwins:
         only_active: bool = False,
         after: str = "",
     ) -> Iterator[Twin]:
-        """Twins in the order of their ids, without properties and relationships.
+        """Yields twins in the order of their ids, without properties and relationships.
 
         See `Twins.list`.
         """
@@ -194,7 +194,7 @@ class SyncTwins:
         )
 
     def history(self, twin_id: str, *, after_version: int = 0) -> Iterator[TwinUpdate]:
-        """A twin's updates, oldest first, up to the version it has when this is called, or later.
+        """Yields a twin's updates, oldest first, at least up to its version when called.
 
         See `Twins.history`.
         """
@@ -210,7 +210,7 @@ class SyncTwins:
         max_twins: int = 10000,
         timeout_seconds: float | None = None,
     ) -> Trace:
-        """What lies down or up the relationships, following only `names` when any are given.
+        """Returns the twins reachable over relationships, or only over those in `names`, if any.
 
         See `Twins.trace`.
         """
@@ -261,7 +261,7 @@ class SyncIdentities:
         )
 
     def revoke(self, identity: str, *, timeout_seconds: float | None = None) -> TransactionReceipt:
-        """Revokes an identity for ever; its name is never used again.
+        """Revokes an identity permanently; its name is never used again.
 
         See `Identities.revoke`.
         """
@@ -276,7 +276,7 @@ class SyncIdentities:
         key_proof: bytes = b"",
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Gives an identity another Ed25519 key, 32 bytes; the old one signs nothing more.
+        """Replaces an identity's Ed25519 key, 32 bytes; the old key can no longer sign.
 
         See `Identities.rotate`.
         """
@@ -291,7 +291,7 @@ class SyncIdentities:
         )
 
     def list(self, *, member: str = "", after: str = "") -> Iterator[IdentityRecord]:
-        """Identities in the order of their names, revoked ones too; pages are read as needed.
+        """Yields identities by name, including revoked ones; pages are fetched as needed.
 
         See `Identities.list`.
         """
@@ -317,7 +317,7 @@ class SyncAccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Gives a subject permissions at and below a path, in place of those it was given there.
+        """Grants a subject permissions at and below a path, replacing its previous grant there.
 
         See `AccessControl.grant`.
         """
@@ -346,7 +346,7 @@ class SyncAccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Takes permissions from a subject at and below a path, whatever is granted there or above.
+        """Denies a subject permissions at and below a path, overriding grants there or above.
 
         See `AccessControl.revoke`.
         """
@@ -374,7 +374,7 @@ class SyncAccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Takes the rule with this path, subject and effect out of the policy.
+        """Removes the rule with this path, subject and effect from the policy.
 
         See `AccessControl.drop`.
         """
@@ -403,7 +403,7 @@ class SyncAccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Demands that so many of the parties sign what is done at and below a path.
+        """Requires `required` of the parties to sign every change at and below a path.
 
         See `AccessControl.sign_off`.
         """
@@ -430,7 +430,7 @@ class SyncAccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Lifts the sign-off at a path, with the signatures that it demands itself.
+        """Removes the sign-off at a path; this needs the signatures that the sign-off requires.
 
         See `AccessControl.lift`.
         """
@@ -453,7 +453,7 @@ class SyncAccessControl:
         authors: Sequence[Identity] = (),
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Hands a twin over; `authors`: one who may, and an admin or operator of the new owner.
+        """Transfers a twin to another member.
 
         See `AccessControl.transfer`.
         """
@@ -468,7 +468,7 @@ class SyncAccessControl:
         )
 
     def policy(self, twin_id: str, *, timeout_seconds: float | None = None) -> TwinPolicy:
-        """Reads a twin's policy, as far as the caller may see it; what is `partial` is not proven.
+        """Returns the part of a policy that the caller may see; a `partial` one is not proven.
 
         See `AccessControl.policy`.
         """
@@ -482,7 +482,7 @@ class SyncAccessControl:
         identity: str = "",
         timeout_seconds: float | None = None,
     ) -> Explanation:
-        """What an identity may do at a path, and which rule says so; the caller if none is named.
+        """Returns the permissions of an identity at a path, each with the deciding rule.
 
         See `AccessControl.explain`.
         """
@@ -499,7 +499,7 @@ class SyncOperatedNode:
         self._thread = thread
 
     def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
-        """How it is; auditors and the staff of other members may ask too.
+        """Returns the node's status; auditors and other members' staff may ask for it too.
 
         See `OperatedNode.status`.
         """
@@ -508,7 +508,7 @@ class SyncOperatedNode:
     def transfer_leadership(
         self, to: str | None = None, *, timeout_seconds: float | None = None
     ) -> Leadership:
-        """Has it hand leadership to another node and waits until that leads.
+        """Transfers this node's leadership to another node, and waits until that node leads.
 
         See `OperatedNode.transfer_leadership`.
         """
@@ -517,7 +517,7 @@ class SyncOperatedNode:
         )
 
     def call_for_another_leader(self, *, timeout_seconds: float | None = None) -> Leadership:
-        """Has a node that follows call for another leader, and waits until there is one.
+        """Makes this follower call for another leader, and waits until there is one.
 
         See `OperatedNode.call_for_another_leader`.
         """
@@ -526,28 +526,28 @@ class SyncOperatedNode:
         )
 
     def drain(self, *, timeout_seconds: float | None = None) -> None:
-        """Has it take no more writes, and waits until it is safe to stop.
+        """Makes the node refuse new writes, and waits until it is safe to stop.
 
         See `OperatedNode.drain`.
         """
         self._thread.run(self._async.drain(timeout_seconds=timeout_seconds))
 
     def take_writes(self, *, timeout_seconds: float | None = None) -> None:
-        """Ends its draining.
+        """Ends draining, so that the node accepts writes again.
 
         See `OperatedNode.take_writes`.
         """
         self._thread.run(self._async.take_writes(timeout_seconds=timeout_seconds))
 
     def shut_out(self, member: str, *, timeout_seconds: float | None = None) -> ShutOut:
-        """Has it neither hear nor call a member's nodes, until `hear_again` or their removal.
+        """Stops all traffic with a member's nodes, until `hear_again` or their removal.
 
         See `OperatedNode.shut_out`.
         """
         return self._thread.run(self._async.shut_out(member, timeout_seconds=timeout_seconds))
 
     def hear_again(self, member: str, *, timeout_seconds: float | None = None) -> ShutOut:
-        """Has it hear and call a member's nodes again.
+        """Resumes traffic with a member's nodes after `shut_out`.
 
         See `OperatedNode.hear_again`.
         """
@@ -566,7 +566,7 @@ class SyncLedger:
 
     @property
     def chain_id(self) -> bytes:
-        """The chain, 32 bytes.
+        """The chain's id, 32 bytes.
 
         See `Ledger.chain_id`.
         """
@@ -574,7 +574,7 @@ class SyncLedger:
 
     @property
     def identity(self) -> Identity | None:
-        """Who signs unless a call names others.
+        """The identity that signs unless a call names other authors.
 
         See `Ledger.identity`.
         """
@@ -590,7 +590,7 @@ class SyncLedger:
 
     @property
     def profile(self) -> Profile | None:
-        """The nodes that this client trusts now; None when it speaks plaintext to addresses.
+        """The nodes that this client trusts now; None if it was connected without a profile.
 
         See `Ledger.profile`.
         """
@@ -598,7 +598,7 @@ class SyncLedger:
 
     @property
     def uncertified_height(self) -> int:
-        """The height that a node says to have executed, while what can be proven is much older.
+        """The height that a node claims to have executed while certification lags far behind.
 
         See `Ledger.uncertified_height`.
         """
@@ -606,7 +606,7 @@ class SyncLedger:
 
     @property
     def now_us(self) -> int:
-        """What time it is on the ledger: the later of this clock and the newest certified block's.
+        """The ledger's time: the later of the local clock and the newest certified block's time.
 
         See `Ledger.now_us`.
         """
@@ -631,7 +631,7 @@ class SyncLedger:
         certified: bool = False,
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Signs operations that succeed or fail together, and waits until a block holds them.
+        """Submits operations that succeed or fail together, and waits until they are in a block.
 
         See `Ledger.submit`.
         """
@@ -648,7 +648,7 @@ class SyncLedger:
         certified: bool = False,
         timeout_seconds: float | None = None,
     ) -> TransactionReceipt:
-        """Sends signed bytes, again if need be, and waits as `submit` does.
+        """Sends a signed transaction, repeatedly if necessary, and waits as `submit` does.
 
         See `Ledger.send`.
         """
@@ -659,7 +659,7 @@ class SyncLedger:
     def post(
         self, transaction: SignedTransaction, *, timeout_seconds: float | None = None
     ) -> TransactionStatus:
-        """Sends signed bytes and returns as soon as a node has taken charge of them.
+        """Sends a signed transaction and returns as soon as a node has accepted it.
 
         See `Ledger.post`.
         """
@@ -672,7 +672,7 @@ class SyncLedger:
         trusted: TrustedHead | None = None,
         timeout_seconds: float | None = None,
     ) -> Proof:
-        """Asks for a proof and verifies it: that it holds, and that it proves what was asked.
+        """Requests a proof, and verifies that it is valid and answers the question.
 
         See `Ledger.prove`.
         """
@@ -695,7 +695,7 @@ class SyncLedger:
     def transaction(
         self, transaction_id: bytes, *, timeout_seconds: float | None = None
     ) -> TransactionStatus:
-        """What a node knows of a transaction; a receipt is proven, once it is certified.
+        """Returns the status of a transaction; a receipt is proven once it is certified.
 
         See `Ledger.transaction`.
         """
@@ -704,35 +704,35 @@ class SyncLedger:
         )
 
     def block(self, height: int, *, timeout_seconds: float | None = None) -> Block:
-        """The block at a height; 0 is genesis.
+        """Returns the block at a height; 0 is genesis.
 
         See `Ledger.block`.
         """
         return self._thread.run(self._async.block(height, timeout_seconds=timeout_seconds))
 
     def blocks(self, from_height: int = 0, to_height: int | None = None) -> Iterator[Block]:
-        """Blocks in order, to `to_height` or without end; a lost connection is taken up again.
+        """Yields blocks in order, up to `to_height` or endlessly; reconnects if necessary.
 
         See `Ledger.blocks`.
         """
         return self._thread.iterate(self._async.blocks(from_height, to_height))
 
     def head(self, *, timeout_seconds: float | None = None) -> Head:
-        """The newest block that is certified; without verification, that a node has executed.
+        """Returns the newest certified block or, with `verify=False`, the newest executed one.
 
         See `Ledger.head`.
         """
         return self._thread.run(self._async.head(timeout_seconds=timeout_seconds))
 
     def linearize(self, *, timeout_seconds: float | None = None) -> int:
-        """From now on reads see all that anybody was told before this call; returns the height.
+        """Makes later reads see every write acknowledged to anyone so far; returns the height.
 
         See `Ledger.linearize`.
         """
         return self._thread.run(self._async.linearize(timeout_seconds=timeout_seconds))
 
     def catch_up(self) -> int:
-        """From now on reads see all that several members' nodes have executed; returns the height.
+        """Makes later reads see all that several members' nodes have executed; returns the height.
 
         See `Ledger.catch_up`.
         """
@@ -741,7 +741,7 @@ class SyncLedger:
     def watch(
         self, *twin_ids: str, prefix: str = "", after: Cursor | None = None
     ) -> Iterator[TwinUpdate]:
-        """Updates of these twins, or of ids that begin with `prefix`, or of all; without end.
+        """Yields, endlessly, the updates of these twins, of ids with `prefix`, or of all twins.
 
         See `Ledger.watch`.
         """
@@ -769,7 +769,7 @@ class SyncLedger:
         admin: Identity | None = None,
         timeout_seconds: float | None = None,
     ) -> KeyEndorsement:
-        """Signs that a witness key takes over from a node's: `update_node` and `replace_node` ask.
+        """Signs the endorsement of a new witness key, which `update_node` and `replace_node` need.
 
         See `Ledger.endorse`.
         """
@@ -784,28 +784,28 @@ class SyncLedger:
         )
 
     def proposals(self, *, timeout_seconds: float | None = None) -> list[Proposal]:
-        """The newest proposals, at most a thousand, the newest first.
+        """Returns the newest proposals, at most a thousand, newest first.
 
         See `Ledger.proposals`.
         """
         return self._thread.run(self._async.proposals(timeout_seconds=timeout_seconds))
 
     def evidence(self, *, timeout_seconds: float | None = None) -> list[ListedEvidence]:
-        """What convicts witnesses of signing two histories, checked; the node's and the ledger's.
+        """Returns the checked evidence against witnesses, both the node's own and the ledger's.
 
         See `Ledger.evidence`.
         """
         return self._thread.run(self._async.evidence(timeout_seconds=timeout_seconds))
 
     def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
-        """How the node that this client talks to is.
+        """Returns the status of the node that this client currently uses.
 
         See `Ledger.status`.
         """
         return self._thread.run(self._async.status(timeout_seconds=timeout_seconds))
 
     def node(self, name: str) -> SyncOperatedNode:
-        """One node, by its id or client address: for the admins and operators of its member.
+        """Returns one node, by id or client address, for its member's admins and operators.
 
         See `Ledger.node`.
         """

@@ -121,7 +121,7 @@ async def _exchange(
 ) -> tuple[list[TransactionResult], int]:
     """Adds a chunk; returns the finished outcomes and the free room, which is at least one."""
     pipeline.add(chunk)
-    outcomes = pipeline.take_known()
+    outcomes = pipeline.take_ready()
     while not pipeline.room:
         outcomes += await pipeline.take()
     return outcomes, pipeline.room

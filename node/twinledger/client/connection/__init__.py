@@ -1,1 +1,9 @@
-"""The ``client/connection`` package."""
+"""The client's connections to nodes, and how one request survives faulty ones.
+
+Nothing here signs a transaction or verifies a proof, and no gRPC error leaves this folder's retry
+loops.
+
+Read in this order: ``nodes`` (endpoints and their order), ``read_tokens`` (authentication),
+``failures`` (the errors), ``attempts`` (retries at node after node), ``all_members`` (asking all at
+once), ``ledger_time``, and ``session`` (the state that one client's parts share).
+"""

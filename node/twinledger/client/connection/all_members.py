@@ -16,12 +16,12 @@ _logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class ReportedAnswer(Generic[Answer]):
-    """An answer, and the nodes that gave it.
+    """An unproven answer, and the nodes that reported it.
 
     Attributes:
         answer: The answer.
-        height: The height that they have executed.
-        nodes: Their ids, or their addresses where no id is known.
+        height: The height that these nodes have executed.
+        nodes: Their ids, or their addresses if no id is known.
     """
 
     answer: Answer
@@ -34,12 +34,12 @@ async def ask_all(
 ) -> list[ReportedAnswer[Answer]]:
     """Returns one answer per member, leaving out nodes that time out or return an error."""
 
-    async def ask(ways: list[RemoteNode]) -> tuple[str, ReportedAnswer[Answer]] | None:
+    async def ask(alternatives: list[RemoteNode]) -> tuple[str, ReportedAnswer[Answer]] | None:
         deadline = Deadline(seconds)  # for the node, not for each of its certificates
-        for node in ways:
+        for node in alternatives:
             try:
                 height, answer = await read(node, deadline.remaining)
-            except Exception as error:  # noqa: BLE001 - an answer may lead to anything
+            except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
                 _logger.debug("%s gives no answer that counts: %s", node.endpoint, error)
                 continue
             name = node.endpoint.node_id or node.address
@@ -56,6 +56,6 @@ async def ask_all(
 async def confirmed_height(
     nodes: Nodes, read: Callable[[RemoteNode, float], Awaitable[tuple[int, None]]], seconds: float
 ) -> int:
-    """The greatest height that more members have than may lie; 0 if too few answer."""
+    """Returns the greatest height that more than f members have reached; 0 if too few answer."""
     heights = sorted(each.height for each in await ask_all(nodes, read, seconds))
     return heights[-nodes.needed] if len(heights) >= nodes.needed else 0

@@ -1,14 +1,15 @@
-"""Turns what gRPC reports into the project's errors, so that no caller ever sees a gRPC one.
+"""Converts gRPC's errors to the project's, so that no caller ever sees a gRPC error.
 
 ::
 
-    LedgerError              a code from the catalogue; everything below is one
-    |-- NotAccepted             the node has not taken the request: it refused it
-    |   `-- NotReached       no connection came about, so it knows nothing of the request
+    LedgerError              has a code from the catalogue; the base of all below
+    |-- NotAccepted          the node refused the request
+    |   `-- NotReached       no connection was made, so the node never saw the request
+    |-- Unconfirmed          too few nodes refused, and the others were busy
     |-- NoEffect             the transaction has no effect and never will
-    |   |-- Rejected         a block holds it, without effect; carries the receipt
-    |   `-- Expired          the ledger's time has passed its expiry, and no block holds it
-    `-- OutcomeUnknown       a node may have the transaction; carries it, safe to send again
+    |   |-- Rejected         it is in a block, without effect; carries the receipt
+    |   `-- Expired          the ledger's time has passed its expiry, and it is in no block
+    `-- OutcomeUnknown       a node may have the transaction (in ``sending.transactions``)
 """
 
 import asyncio
@@ -30,7 +31,7 @@ Answer = TypeVar("Answer")
 Call = TypeVar("Call", bound=grpc.aio.Call)
 
 DOMAIN: Final = "twinledger"
-"""ErrorInfo.domain of every error that a node itself gives."""
+"""The ErrorInfo.domain of every error that a node itself returns."""
 
 _STATUS_TRAILER: Final = "grpc-status-details-bin"
 
@@ -49,10 +50,10 @@ REFUSED_FOR_NOW: Final = frozenset(
         Code.NOT_CERTIFIED,
     }
 )
-"""The node did not take the request; it, or another node, may do so later."""
+"""The node did not accept the request, but it or another node may do so later."""
 
 NO_ANSWER: Final = frozenset({Code.CONNECTION_LOST, Code.OUTCOME_UNKNOWN})
-"""The node may have taken the request."""
+"""The node may have accepted the request."""
 
 NOT_STORED: Final = frozenset(
     {
@@ -62,7 +63,7 @@ NOT_STORED: Final = frozenset(
         Code.TRANSACTION_NOT_FOUND,
     }
 )
-"""The node does not hold it; another may, and both are right."""
+"""The node does not store the item; another node may, without either being faulty."""
 
 TLS_MISCONFIGURED: Final = frozenset(
     {
@@ -72,7 +73,7 @@ TLS_MISCONFIGURED: Final = frozenset(
         Code.CERTIFICATE_REFUSED,
     }
 )
-"""No connection came about, and none will before somebody changes something."""
+"""No connection was made, and none will be until a configuration changes."""
 
 RETRYABLE: Final = REFUSED_FOR_NOW | NO_ANSWER
 
@@ -80,7 +81,7 @@ _CONNECTION_STATUSES: Final = frozenset(
     {
         grpc.StatusCode.UNAVAILABLE,
         grpc.StatusCode.DEADLINE_EXCEEDED,
-        # What gRPC makes of a stream that the other side's end cut off.
+        # gRPC reports these for a stream that was cut off when the other side ended.
         grpc.StatusCode.CANCELLED,
         grpc.StatusCode.INTERNAL,
         grpc.StatusCode.UNKNOWN,
@@ -89,28 +90,28 @@ _CONNECTION_STATUSES: Final = frozenset(
 
 
 _MAYBE_ACCEPTED: Final = NO_ANSWER | {Code.INTERNAL}
-"""What a node may also say after it has taken a request. INTERNAL stands for codes that this client
-does not know, too."""
+"""Errors that a node may also return after accepting a request. INTERNAL also stands for codes that
+this client does not know."""
 
 _AUTHENTICATION_FAILURES: Final = frozenset(
     {Code.TOKEN_EXPIRED, Code.TOKEN_MISSING, Code.TIME_UNCERTAIN}
 )
-"""Only said before anything of a call is read. Other refusals may also cut off an open stream."""
+"""Returned only before any of a call is read. Other refusals may also cut off an open stream."""
 
 _NEVER_SENT: Final = ("failed to connect to all addresses", "DNS resolution failed")
-"""How gRPC begins its words when a call found no connection. Should it change them, the node counts
-as one that may have taken the request."""
+"""The prefixes of gRPC's messages for a call without a connection. If gRPC changes them, such a
+node counts as one that may have accepted the request."""
 
 _RETRY_AFTER_US_MAX: Final = 5_000_000
-"""No node asks for a longer delay (DISK_LOW does for this one). Whoever does means to keep us."""
+"""The longest delay that an honest node requests (for DISK_LOW); more is meant to stall us."""
 
 
 class NotAccepted(LedgerError):  # noqa: N818 - it is a state of the request
-    """The node has not taken the request. Only its own word, or no connection, says so."""
+    """The node has not accepted the request: it said so itself, or was never reached."""
 
 
 class NotReached(NotAccepted):
-    """No connection came about, so the node has taken nothing."""
+    """No connection was made, so the node has accepted nothing."""
 
 
 class Unconfirmed(LedgerError):  # noqa: N818 - it is a state of the request
@@ -122,17 +123,17 @@ class NoEffect(LedgerError):  # noqa: N818 - it is a state of the transaction
 
 
 class Expired(NoEffect):
-    """The ledger's time has passed the transaction's expiry, and no block holds it."""
+    """The ledger's time has passed the transaction's expiry, and it is in no block."""
 
     def __init__(self, detail: str) -> None:
         super().__init__(Code.EXPIRED, detail)
 
 
 class Rejected(NoEffect):
-    """A block holds the transaction and gave it no effect.
+    """The transaction is in a block, but had no effect.
 
     Attributes:
-        receipt: Where it stands and which operation failed.
+        receipt: Its position in the chain, and the operation that failed.
     """
 
     def __init__(self, code: Code, detail: str, receipt: TransactionReceipt) -> None:
@@ -141,34 +142,34 @@ class Rejected(NoEffect):
 
 
 class FinalStatus:
-    """Keeps what a node says when it ends a call that is still written to.
+    """Preserves the status with which a node ends a call that the client is still writing to.
 
-    When a message fails for just that reason, gRPC forgets what the node said and calls it an error
-    of its own (grpc/grpc#36066): a refusal would become a lost connection.
+    If a write fails because the call has ended, gRPC discards the node's status and reports an
+    error of its own (grpc/grpc#36066). A refusal would then look like a lost connection.
     """
 
     def __init__(self) -> None:
-        self._said: grpc.aio.AioRpcError | None = None
+        self._error: grpc.aio.AioRpcError | None = None
 
     def of(self, call: Call) -> Call:
-        """Returns the call; from now on its end is noted."""
+        """Returns the call, after arranging to record its final status."""
         call.add_done_callback(self._note)
         return call
 
     def _note(self, call: grpc.aio.Call) -> None:
-        code, details = _known(call.code()), _known(call.details())
-        trailer = _known(call.trailing_metadata())
-        self._said = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailer, details, None)
+        code, details = _immediate_result(call.code()), _immediate_result(call.details())
+        trailer = _immediate_result(call.trailing_metadata())
+        self._error = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailer, details, None)
 
     def instead_of(self, error: Exception) -> Exception:
-        """What the node said, where `error` is what gRPC made of it."""
-        if self._said is None or self._said.code() is grpc.StatusCode.OK:
+        """Returns the node's own error if gRPC replaced it with `error`; otherwise `error`."""
+        if self._error is None or self._error.code() is grpc.StatusCode.OK:
             return error
-        return self._said if isinstance(error, grpc.aio.AioRpcError) else error
+        return self._error if isinstance(error, grpc.aio.AioRpcError) else error
 
 
-def _known(answer: Coroutine[Any, Any, Answer]) -> Answer:
-    """What a call that has ended answers at once: a moment later it may have been forgotten."""
+def _immediate_result(answer: Coroutine[Any, Any, Answer]) -> Answer:
+    """Returns an ended call's attribute without yielding, since gRPC may soon overwrite it."""
     try:
         answer.send(None)
     except StopIteration as end:
@@ -177,13 +178,13 @@ def _known(answer: Coroutine[Any, Any, Answer]) -> Answer:
 
 
 def end_if_cancelled() -> None:
-    """To be called wherever a failed call is caught and life goes on.
+    """Raises a swallowed cancellation; call it wherever a failed call is caught and ignored.
 
-    gRPC swallows a cancellation that comes just as the call fails: only the failure is raised, and
-    whoever carries on after it never ends.
+    gRPC swallows a cancellation that arrives just as the call fails. Only the failure is raised, so
+    a task that continues after it would never end.
 
     Raises:
-        CancelledError: somebody wants the running task to end.
+        CancelledError: the running task is being cancelled.
     """
     task = asyncio.current_task()
     if task is not None and task.cancelling():
@@ -191,9 +192,9 @@ def end_if_cancelled() -> None:
 
 
 def from_answer(error: Exception, address: str) -> LedgerError:
-    """The project's error for whatever a request to the node at `address` ended in.
+    """Converts any exception from a request to the node at `address` to a LedgerError.
 
-    An answer may hold what this program did not foresee. Another node's may still be sound.
+    An answer may contain something unforeseen, while another node's answer is still valid.
     """
     if isinstance(error, LedgerError):
         return error
@@ -205,40 +206,40 @@ def from_answer(error: Exception, address: str) -> LedgerError:
 
 
 def from_rpc(error: grpc.aio.AioRpcError, address: str) -> LedgerError:
-    """The project's error for what a call to the node at `address` met."""
-    # What the other side sends besides may be anything: what does not parse counts as not sent.
+    """Converts the gRPC error of a call to the node at `address` to a LedgerError."""
+    # The other side may send any details; those that do not parse are ignored.
     with suppress(DecodeError, ValueError):
         status = _status_of(error)
         for detail in status.details if status else ():
             info = error_details_pb2.ErrorInfo()
             if detail.Unpack(info) and info.domain == DOMAIN:
                 return _from_info(info, status)
-    said = f"{address}: {error.details() or error.code().name}"
+    description = f"{address}: {error.details() or error.code().name}"
     if (error.details() or "").startswith(_NEVER_SENT):
-        return NotReached(Code.CONNECTION_LOST, said)
+        return NotReached(Code.CONNECTION_LOST, description)
     if error.code() in _CONNECTION_STATUSES:
-        return LedgerError(Code.CONNECTION_LOST, said)
+        return LedgerError(Code.CONNECTION_LOST, description)
     if error.code() is grpc.StatusCode.RESOURCE_EXHAUSTED:
         # gRPC's own limits: a message's size on either side, or too many calls at once.
         too_large = "larger than max" in (error.details() or "")
-        return LedgerError(Code.TOO_LARGE if too_large else Code.OVERLOADED, said)
+        return LedgerError(Code.TOO_LARGE if too_large else Code.OVERLOADED, description)
     # Not one of our nodes, or not this version of the service.
-    return LedgerError(Code.BAD_REQUEST, said)
+    return LedgerError(Code.BAD_REQUEST, description)
 
 
 def is_unread(failure: LedgerError) -> bool:
-    """Whether a node has read nothing that was written to a stream which ended so."""
+    """Returns whether this failure of a stream shows that the node read none of it."""
     refused = isinstance(failure, NotAccepted) and failure.code in _AUTHENTICATION_FAILURES
     return refused or isinstance(failure, NotReached)
 
 
 def from_message(error: ledger_service_pb2.Error) -> LedgerError:
-    """The project's error inside a message that carries many results."""
+    """Converts an error inside a message with many results to a LedgerError."""
     return _build(error.code, error.message, error.retry_after_us)
 
 
 def _status_of(error: grpc.aio.AioRpcError) -> status_pb2.Status | None:
-    # The stubs take the metadata of a call for one pair; it is an iterable of pairs.
+    # The type stubs declare a call's metadata as one pair; it is an iterable of pairs.
     trailer = cast("Iterable[tuple[str, str | bytes]]", error.trailing_metadata() or ())
     for key, value in trailer:
         if key == _STATUS_TRAILER and isinstance(value, bytes):
@@ -260,7 +261,7 @@ def _build(code: str, message: str, retry_after_us: int) -> LedgerError:
     if code not in Code.__members__:
         # A newer node may know reasons that this client does not.
         return LedgerError(Code.INTERNAL, f"unknown code {code}: {message}", retry_after_us)
-    # LedgerError puts the code's sentence before the detail again.
+    # Strip the code's sentence, because LedgerError prepends it again.
     sentence = CATALOGUE[Code(code)].sentence
     detail = message.removeprefix(sentence).removeprefix(": ").removesuffix(".")
     kind = LedgerError if code in _MAYBE_ACCEPTED else NotAccepted

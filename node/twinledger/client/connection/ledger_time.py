@@ -1,8 +1,8 @@
-"""What time it is on the ledger, and how long a transaction may wait there.
+"""The ledger's time, and the expiry of new transactions.
 
-A transaction expires by the time of blocks, and that never falls. When the clocks of most nodes
-were ahead for a single block, the ledger's time stands still until all clocks have come so far: who
-counted from the own clock would sign what has expired already.
+Transactions expire by block time, which never decreases. If most nodes' clocks were ahead for even
+one block, the ledger's time stands still until the clocks catch up. A client that counted from its
+own clock would then sign transactions that have already expired.
 """
 
 import time
@@ -12,13 +12,13 @@ from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.read_token import CLOCK_SKEW_US
 
 LIFETIME_US: Final = 300_000_000
-"""How long a transaction stays valid, where the members allow that and the caller says nothing."""
+"""The default lifetime of a transaction, if the consortium's limit allows it."""
 
 
 class LedgerTime:
     """The later of this machine's clock and the newest certified block's time.
 
-    Until a certified head is known, nodes' words stand in for it.
+    Until a certified head is known, the time that nodes report is used instead.
     """
 
     __slots__ = ("_block_time_us", "_max_lifetime_us", "_proven")
@@ -29,20 +29,20 @@ class LedgerTime:
         self._proven = False
 
     def claim(self, block_time_us: int, max_lifetime_us: int) -> None:
-        """Notes the newest block's time and what the members allow after it, as nodes say."""
+        """Records the newest block's time and the maximum lifetime, as reported by nodes."""
         if not self._proven:
             self._block_time_us = block_time_us
             self._max_lifetime_us = max_lifetime_us
 
     @property
-    def rests_on_a_claim(self) -> bool:
-        """Whether nodes' words alone decide until when what is signed now is valid."""
+    def is_unproven(self) -> bool:
+        """Whether the expiry of a transaction signed now would depend on unproven values."""
         ahead = self._block_time_us > time.time_ns() // 1000
         shorter = self._max_lifetime_us < DEFAULT_LIMITS.max_lifetime_us
         return not self._proven and (ahead or shorter)
 
     def prove(self, block_time_us: int, max_lifetime_us: int) -> None:
-        """Notes those of the newest certified block."""
+        """Records the time and the maximum lifetime at the newest certified block."""
         self._proven = True
         self._block_time_us = block_time_us
         self._max_lifetime_us = max_lifetime_us
@@ -53,10 +53,10 @@ class LedgerTime:
         return max(time.time_ns() // 1000, self._block_time_us)
 
     def expiry_us(self, lifetime_seconds: float | None = None) -> int:
-        """The expiry of a transaction that is signed now.
+        """Returns the expiry of a transaction that is signed now.
 
-        Without `lifetime_seconds` it is as late as the members allow, and no later than is useful:
-        what lies too far ahead for a node whose clock is behind is refused as well.
+        The default lifetime is LIFETIME_US, capped by the consortium's limit minus a margin: a node
+        whose clock is behind would refuse an expiry right at the limit.
         """
         if lifetime_seconds is not None:
             return self.now_us + round(lifetime_seconds * 1e6)

@@ -1,4 +1,4 @@
-"""The nodes a client knows and trusts, and the one it talks to now."""
+"""The nodes that a client knows and trusts, in the order in which it tries them."""
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -28,12 +28,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where a node is and what it must show.
+    """A node's address, and the certificate that it must present.
 
     Attributes:
         address: Its client address, host:port.
-        certificate: The certificate (DER) that is trusted there; None means plaintext.
-        node_id: The node's id, as far as it is known.
+        certificate: The trusted certificate (DER); None means plaintext.
+        node_id: The node's id, if known.
     """
 
     address: str
@@ -42,7 +42,7 @@ class Endpoint:
 
     @property
     def name(self) -> str:
-        """What tells the node from others: its id, or its address while that is not known."""
+        """The node's id, or its address if the id is not known."""
         return self.node_id or self.address
 
     def __str__(self) -> str:
@@ -50,22 +50,22 @@ class Endpoint:
 
 
 HEAD_START_SECONDS: Final = 0.1
-"""How long the first node has for a connection before others are dialled as well. One that needs
-less is near enough, and then nobody else has work from it."""
+"""How long the first node has to connect before others are dialled too. A node that needs less is
+near enough, and the others are then spared the work."""
 
 PATIENCE_SECONDS: Final = 3.0
-"""The same for a node that somebody chose, however far it is."""
+"""The same for a node that the user chose, however far away it is."""
 
 
 def needed(members: int) -> int:
-    """The members that must say the same: more than may lie, and two where there are two."""
+    """Returns how many members must agree: more than f, and at least two if there are two."""
     return min(members, max(2, (members - 1) // 3 + 1))
 
 
 def endpoints_of(profile: Profile) -> list[Endpoint]:
-    """The ways to the nodes of a profile, in the order they are tried.
+    """Returns the endpoints of a profile's nodes, in the order they are tried.
 
-    A node with two certificates has two, the newer first.
+    A node with two certificates has two endpoints, the newer first.
     """
     return [
         Endpoint(node.client_address, certificate, node.node_id)
@@ -75,22 +75,22 @@ def endpoints_of(profile: Profile) -> list[Endpoint]:
 
 
 def endpoints_named(name: str, endpoints: Iterable[Endpoint]) -> list[Endpoint]:
-    """Those that lead to one node, by its id or client address.
+    """Returns the endpoints of one node, named by its id or client address.
 
     Raises:
-        LedgerError: NO_SUCH_NODE, naming those there are.
+        LedgerError: NO_SUCH_NODE, listing the known nodes.
     """
-    known = list(endpoints)
-    ways = [each for each in known if name in (each.node_id, each.address)]
-    if not ways:
-        names = dict.fromkeys(each.name for each in known)
+    candidates = list(endpoints)
+    matching = [each for each in candidates if name in (each.node_id, each.address)]
+    if not matching:
+        names = dict.fromkeys(each.name for each in candidates)
         raise LedgerError(Code.NO_SUCH_NODE, f"{name}; known are {', '.join(names)}")
-    return ways
+    return matching
 
 
 @dataclass(frozen=True, slots=True)
 class RemoteNode:
-    """One node as a client sees it: where it is and its services."""
+    """A node as a client sees it: its endpoint, its channel and the stubs of its services."""
 
     endpoint: Endpoint
     channel: grpc.aio.Channel
@@ -106,7 +106,7 @@ class RemoteNode:
 
     @classmethod
     def at(cls, endpoint: Endpoint, tokens: ReadTokens) -> "RemoteNode":
-        """The node there, called with `tokens`; nothing is sent until the first call.
+        """Opens a channel whose calls carry `tokens`; nothing is sent until the first call.
 
         Raises:
             LedgerError: BAD_CERTIFICATE.
@@ -117,7 +117,7 @@ class RemoteNode:
         return cls(
             endpoint,
             channel,
-            # The generated classes serve both kinds of channel; only their types are two.
+            # The generated stubs work with both kinds of channel; only their types differ.
             cast("LedgerServiceAsyncStub", LedgerServiceStub(stamped)),
             cast("TwinServiceAsyncStub", TwinServiceStub(stamped)),
             cast("ConsortiumServiceAsyncStub", ConsortiumServiceStub(stamped)),
@@ -126,10 +126,10 @@ class RemoteNode:
 
 
 class Nodes:
-    """Nodes in the order they are asked. A client stays with the first until that fails it."""
+    """The nodes in the order they are asked. A client stays with the first until it fails."""
 
     def __init__(self, endpoints: Iterable[Endpoint], tokens: ReadTokens) -> None:
-        """`endpoints` in the order they are tried."""
+        """`endpoints` are in the order they are tried."""
         self._endpoints = list(dict.fromkeys(endpoints))
         if not self._endpoints:
             raise LedgerError(Code.BAD_REQUEST, "a client needs the address of at least one node")
@@ -138,23 +138,23 @@ class Nodes:
         self._reached: dict[str, int] = {}
         self._members: dict[str, str] = {}
         self._closed = False
-        self._begun = ""
-        self._looks = 0
-        self._looks_wanted = 1
+        self._original = ""
+        self._return_checks = 0
+        self._checks_per_return = 1
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        """Every address known."""
+        """All known addresses."""
         return tuple(dict.fromkeys(endpoint.address for endpoint in self._endpoints))
 
     @property
     def endpoints(self) -> Sequence[Endpoint]:
-        """Every way to a node, in the order they are tried."""
+        """All endpoints, in the order they are tried."""
         return tuple(self._endpoints)
 
     @property
     def current(self) -> RemoteNode:
-        """The node to talk to now.
+        """The node to use now.
 
         Raises:
             LedgerError: as `first` does.
@@ -162,14 +162,14 @@ class Nodes:
         return cast("RemoteNode", self.first())
 
     def first(self, without: Collection[str] = ()) -> RemoteNode | None:
-        """The first node whose address is not in `without`; None when there is no other.
+        """Returns the first node whose address is not in `without`; None if there is none.
 
-        A node whose record has an unusable certificate is passed over: it must not keep a client
-        from the others.
+        A node with an unusable certificate is skipped, so that it cannot keep the client from the
+        others.
 
         Raises:
-            LedgerError: BAD_REQUEST when the client has been closed; BAD_CERTIFICATE when no node
-                has another.
+            LedgerError: BAD_REQUEST if the client is closed; BAD_CERTIFICATE if no node has a
+                usable certificate.
         """
         if self._closed:
             raise LedgerError(Code.BAD_REQUEST, "this client has been closed")
@@ -180,59 +180,59 @@ class Nodes:
         return None if without else self._opened(self._endpoints[0])
 
     async def connect(self, seconds: float, *, chosen: bool) -> None:
-        """Brings a connection up, puts its node first, and closes those that came too late.
+        """Establishes one connection, moves its node to the front, and closes the slower ones.
 
-        When none comes up in time the order stays, and the next call says why.
+        If none is established in time, the order stays and the next call reports the reason.
 
         Args:
             seconds: How long to try.
-            chosen: Whether somebody chose the order. Then the nodes are tried one by one; else the
-                nearest is looked for.
+            chosen: Whether the user chose the order. If so, the nodes are tried one by one;
+                otherwise the nearest wins.
         """
         tries: dict[asyncio.Task[bool], Endpoint] = {}
-        found = None
+        connected = None
         try:
             async with asyncio.timeout(seconds):
-                found = await self._first_up(tries, chosen)
+                connected = await self._first_up(tries, chosen)
         except TimeoutError:
             pass
         finally:
             for task in tries:
                 task.cancel()
             await asyncio.gather(*tries, return_exceptions=True)
-        if found is not None:
-            self._begun = found.name
-            self._put_first(found)
+        if connected is not None:
+            self._original = connected.name
+            self._put_first(connected)
             for late in tries.values():
                 if late in self._open:
                     await self._open.pop(late).channel.close(None)
 
-    async def go_back(self) -> None:
-        """Puts the node first again that the client began with, once a connection to it comes up.
+    async def return_to_original(self) -> None:
+        """Moves the client's original node to the front again, once it accepts a connection.
 
-        To be called now and then. One that is up may still be no good: each time that it is left
-        again, twice as many calls pass until the next try.
+        Call this periodically. A reachable node may still be faulty, so after each return to it,
+        twice as many calls are skipped before the next try.
         """
-        if self.current.endpoint.name == self._begun:
+        if self.current.endpoint.name == self._original:
             return
-        self._looks += 1
-        if self._looks < self._looks_wanted:
+        self._return_checks += 1
+        if self._return_checks < self._checks_per_return:
             return
-        for way in [each for each in self._endpoints if each.name == self._begun]:
-            if await self._connects(way):
-                self._looks, self._looks_wanted = 0, 2 * self._looks_wanted
-                self._put_first(way)
+        for endpoint in [each for each in self._endpoints if each.name == self._original]:
+            if await self._connects(endpoint):
+                self._return_checks, self._checks_per_return = 0, 2 * self._checks_per_return
+                self._put_first(endpoint)
                 return
 
     def _put_first(self, endpoint: Endpoint) -> None:
-        # While it was dialled the ledger may have given it up.
+        # The ledger may have removed the endpoint while it was being dialled.
         if endpoint in self._endpoints:
             self._endpoints = list(dict.fromkeys([endpoint, *self._endpoints]))
 
     async def _first_up(
         self, tries: dict[asyncio.Task[bool], Endpoint], chosen: bool
     ) -> Endpoint | None:
-        """Dials the first node, a moment later four more, then sixteen, as long as none is up."""
+        """Dials the first node, soon four more, then sixteen; returns the first that connects."""
         pause, more = (PATIENCE_SECONDS, 1) if chosen else (HEAD_START_SECONDS, 4)
         waiting, count = self._endpoints.copy(), 1
         while waiting or tries:
@@ -259,34 +259,34 @@ class Nodes:
         return self._open[endpoint]
 
     def by_address(self) -> list[list[RemoteNode]]:
-        """Every node, by the ways to it in the order they are tried."""
-        found: dict[str, list[RemoteNode]] = {address: [] for address in self.addresses}
+        """Returns the nodes grouped by address, one for each endpoint, in the order tried."""
+        groups: dict[str, list[RemoteNode]] = {address: [] for address in self.addresses}
         for endpoint in self._endpoints:
             with suppress(LedgerError):  # BAD_CERTIFICATE
-                found[endpoint.address].append(self._opened(endpoint))
-        return list(found.values())
+                groups[endpoint.address].append(self._opened(endpoint))
+        return list(groups.values())
 
     def only(self, name: str) -> "Nodes":
-        """Nothing but the ways to one node, by its id or client address.
+        """Returns a new `Nodes` with only the endpoints of one node, named by id or address.
 
         Raises:
-            LedgerError: NO_SUCH_NODE, naming those there are.
+            LedgerError: NO_SUCH_NODE, listing the known nodes.
         """
         return Nodes(endpoints_named(name, self._endpoints), self._tokens)
 
-    async def mistakes(self) -> list[LedgerError | None]:
-        """For every address: what keeps TLS from working there, if that can be told."""
+    async def tls_errors(self) -> list[LedgerError | None]:
+        """Returns, for every address, the reason why TLS fails there, or None if none is found."""
         expected: dict[str, list[bytes]] = {address: [] for address in self.addresses}
         for endpoint in self._endpoints:
             if endpoint.certificate is not None:
                 expected[endpoint.address].append(endpoint.certificate)
-        looks = (
-            diagnose(address, certificates or None, self._whose)
+        diagnoses = (
+            diagnose(address, certificates or None, self._describe_certificate)
             for address, certificates in expected.items()
         )
-        return await asyncio.gather(*looks)
+        return await asyncio.gather(*diagnoses)
 
-    def _whose(self, certificate: bytes) -> str:
+    def _describe_certificate(self, certificate: bytes) -> str:
         short = fingerprint(certificate)[:16]
         for endpoint in self._endpoints:
             if endpoint.certificate == certificate:
@@ -294,28 +294,30 @@ class Nodes:
         return f"the certificate {short}, which this client does not know"
 
     def learn(self, endpoints: Iterable[Endpoint]) -> None:
-        """Adds what is not known yet, behind what is."""
-        known = set(self._endpoints)
-        self._endpoints += [each for each in dict.fromkeys(endpoints) if each not in known]
+        """Appends the endpoints that are not known yet."""
+        existing = set(self._endpoints)
+        self._endpoints += [each for each in dict.fromkeys(endpoints) if each not in existing]
 
     def follow(self, endpoints: Iterable[Endpoint]) -> None:
-        """Keeps to these from now on: forgets what is not among them, adds what is new behind.
+        """Replaces the endpoints, keeping the order of those that remain and appending new ones.
 
-        What is forgotten is not called any more; calls that are under way end as they end. A node
-        with a new certificate or address stays where it was.
+        Removed endpoints get no new calls, but running calls continue. A node with a new
+        certificate or address keeps its position.
         """
         wanted = dict.fromkeys(endpoints)
-        kept = [each for each in self._endpoints if each in wanted]
+        remaining = [each for each in self._endpoints if each in wanted]
         order = {each.name: -number for number, each in enumerate(reversed(self._endpoints))}
-        follow = sorted(dict.fromkeys([*kept, *wanted]), key=lambda each: order.get(each.name, 1))
-        self._endpoints = follow or self._endpoints
+        ordered = sorted(
+            dict.fromkeys([*remaining, *wanted]), key=lambda each: order.get(each.name, 1)
+        )
+        self._endpoints = ordered or self._endpoints
 
     def learn_members(self, members: Mapping[str, str]) -> None:
-        """Whose the nodes are, by address."""
+        """Records the member of each node, by address."""
         self._members = dict(members)
 
     def owner(self, node: RemoteNode) -> str:
-        """The member whose node it is; where that is not known, each node is its own."""
+        """Returns the node's member; if that is unknown, each node counts as its own member."""
         return self._members.get(node.address, node.address)
 
     @property
@@ -325,28 +327,28 @@ class Nodes:
 
     @property
     def needed(self) -> int:
-        """How many members must say the same; all that this client can ask, if they are fewer."""
+        """How many members must agree, capped by the number that this client can ask."""
         known = len(self.owners)
         return min(known, needed(len(set(self._members.values())) or known))
 
     def reached(self, node: RemoteNode) -> int:
-        """The height that `node` is known to have executed."""
+        """Returns the height that `node` is known to have executed."""
         return self._reached.get(node.address, 0)
 
     def note_reached(self, node: RemoteNode, height: int) -> None:
         """Remembers that `node` has executed `height`."""
         self._reached[node.address] = max(height, self.reached(node))
 
-    def leave(self, node: RemoteNode) -> None:
-        """Puts `node` behind all others: it is asked again when they have failed."""
-        # A node that comes back after a restart may execute again what it had executed before.
+    def demote(self, node: RemoteNode) -> None:
+        """Moves `node` to the end of the order, so it is asked again only after all others."""
+        # After a restart, a node may have to execute blocks again that it had executed before.
         self._reached.pop(node.address, None)
         if node.endpoint in self._endpoints:
             self._endpoints.remove(node.endpoint)
             self._endpoints.append(node.endpoint)
 
     async def close(self) -> None:
-        """Closes every channel, for good."""
+        """Closes every channel permanently."""
         self._closed = True
         for node in self._open.values():
             await node.channel.close(None)

@@ -1,4 +1,4 @@
-"""Makes the tokens by which a client's calls say who makes them, and puts them on every call."""
+"""Creates the tokens that authenticate a client's calls, and attaches one to every call."""
 
 import time
 from base64 import urlsafe_b64encode
@@ -12,13 +12,13 @@ from twinledger.credentials.identity import Identity
 from twinledger.ledger.read_token import BOOTSTRAP_METHOD, METADATA_KEY, make_token
 
 _RENEW_SECONDS: Final = 20.0
-"""A token is used this long: a third of its life, so that clocks may differ by the rest."""
+"""A token is reused for a third of its lifetime, which leaves the rest for clock skew."""
 
 Metadata = tuple[tuple[str, bytes], ...]
 
 
 def bearer_token(identity: Identity, chain_id: bytes, node: str, method: str, now_us: int) -> str:
-    """A token as HTTP's header ``Authorization: Bearer`` takes it: base64url without padding."""
+    """Returns a token for HTTP's ``Authorization: Bearer`` header: base64url without padding."""
     token = make_token(identity.key, identity.name, chain_id, node, method, now_us)
     return urlsafe_b64encode(token).decode().rstrip("=")
 
@@ -28,32 +28,32 @@ class ReadTokens:
     """The tokens of one identity on one chain.
 
     Attributes:
-        identity: Who calls; None for a client that no node will answer.
-        chain_id: The chain, 32 bytes; empty until it is known.
+        identity: The caller; None for an anonymous client, which no node answers.
+        chain_id: The chain's id, 32 bytes; empty until it is known.
     """
 
     identity: Identity | None
     chain_id: bytes = b""
-    _made: dict[tuple[str, str], tuple[float, Metadata]] = field(default_factory=dict)
+    _cache: dict[tuple[str, str], tuple[float, Metadata]] = field(default_factory=dict)
 
     def learn_chain(self, chain_id: bytes) -> None:
-        """From now on tokens are for this chain."""
+        """Sets the chain for all later tokens."""
         self.chain_id = chain_id
-        self._made.clear()
+        self._cache.clear()
 
     def metadata(self, node: str, method: str) -> Metadata:
-        """What a call of a method at a node carries."""
+        """Returns the gRPC metadata for a call of `method` at `node`."""
         if self.identity is None:
             return ()
         now = time.monotonic()
-        renew_at, metadata = self._made.get((node, method), (0.0, ()))
+        renew_at, metadata = self._cache.get((node, method), (0.0, ()))
         if now >= renew_at:
             metadata = ((METADATA_KEY, self._make(self.identity, node, method)),)
-            self._made[node, method] = now + _RENEW_SECONDS, metadata
+            self._cache[node, method] = now + _RENEW_SECONDS, metadata
         return metadata
 
     def _make(self, identity: Identity, node: str, method: str) -> bytes:
-        # GetConsortium tells the chain, and then whether it is the one that is meant.
+        # A client learns and checks the chain with GetConsortium, so that token names none.
         chain_id = b"" if method == BOOTSTRAP_METHOD else self.chain_id
         now_us = time.time_ns() // 1000
         return make_token(identity.key, identity.name, chain_id, node, method, now_us)
@@ -61,9 +61,9 @@ class ReadTokens:
 
 @dataclass(frozen=True, slots=True)
 class TokenChannel:
-    """A channel for generated stubs, each of whose calls carries a token.
+    """A channel for generated stubs that adds a token to every call.
 
-    Not gRPC's interceptors: those cost a task for each call, and take writing to a stream away.
+    gRPC's interceptors are not used: they cost a task per call and prevent writing to a stream.
     """
 
     channel: grpc.aio.Channel
@@ -71,19 +71,19 @@ class TokenChannel:
     tokens: ReadTokens
 
     def unary_unary(self, method: str, *args: Any, **kwargs: Any) -> Callable[..., Any]:
-        """One request, one response."""
+        """Returns a callable for one request and one response."""
         return self._with_token(method, self.channel.unary_unary(method, *args, **kwargs))
 
     def unary_stream(self, method: str, *args: Any, **kwargs: Any) -> Callable[..., Any]:
-        """One request, a stream of responses."""
+        """Returns a callable for one request and a stream of responses."""
         return self._with_token(method, self.channel.unary_stream(method, *args, **kwargs))
 
     def stream_unary(self, method: str, *args: Any, **kwargs: Any) -> Callable[..., Any]:
-        """A stream of requests, one response."""
+        """Returns a callable for a stream of requests and one response."""
         return self._with_token(method, self.channel.stream_unary(method, *args, **kwargs))
 
     def stream_stream(self, method: str, *args: Any, **kwargs: Any) -> Callable[..., Any]:
-        """A stream of requests, a stream of responses."""
+        """Returns a callable for a stream of requests and a stream of responses."""
         return self._with_token(method, self.channel.stream_stream(method, *args, **kwargs))
 
     def _with_token(self, method: str, call: Callable[..., Any]) -> Callable[..., Any]:

@@ -1,4 +1,4 @@
-"""What the parts of one client share: its nodes, its chain, who signs, and what it has seen."""
+"""The state that the parts of one client share: its nodes, chain, identity and seen height."""
 
 import asyncio
 import logging
@@ -19,17 +19,26 @@ from twinledger.v1 import ledger_service_pb2
 Answer = TypeVar("Answer")
 
 TIMEOUT_SECONDS: Final = 30.0
-"""How long a call tries unless the caller says otherwise."""
+"""The default timeout of a call."""
 
 _CATCH_UP_POLL_SECONDS: Final = 0.02
 _CATCH_UP_SECONDS: Final = 2.0
-"""A node gets this long to execute what this client has seen elsewhere; then another is asked."""
+"""How long a node has to reach the height that this client has seen, before another is asked."""
 
 _logger = logging.getLogger(__name__)
 
 
 class SeenHeight:
-    """The greatest height that this client knows of.
+    """The greatest height that this client has seen; no read returns an older state.
+
+    Some heights come from receipts that are not proven yet. A node that invents one must not block
+    the client's reads, so a height is dropped when enough members report that a majority of the
+    nodes has not reached it. Nodes that merely lag, or know no leader, do not report that. But
+    nodes may be repeating a leader's lie, so a height stays once more than f members have reached
+    it.
+
+    A read waits for the height at its start, or for less if that height is dropped meanwhile. It
+    must not wait for more, or a client that keeps writing would never finish a read.
 
     Attributes:
         height: That height.
@@ -44,24 +53,24 @@ class SeenHeight:
         self._below: dict[str, int] = {}
 
     def prove(self, height: int) -> None:
-        """Notes a height that is proven."""
+        """Records a proven height."""
         self._proven = max(self._proven, height)
         self.height = max(self.height, height)
 
     def claim(self, height: int, source: Endpoint) -> None:
-        """Notes a height that one node claims."""
+        """Records a height that one node claims."""
         self._claimed[source.name] = max(height, self._claimed.get(source.name, 0))
         if height > self.height:
             self.height = height
             self._below.clear()
 
     def doubt(self, member: str, height: int, needed: int) -> None:
-        """Notes how far a majority has come, and gives up a height above when enough nodes say so.
+        """Records a member's read height, and drops a higher claim once enough members refute it.
 
         Args:
-            member: The member whose node says so.
-            height: What it answers to `GetReadHeight`.
-            needed: How many members must say so; 0 when there is no other member to ask.
+            member: The member whose node answered.
+            height: Its answer to `GetReadHeight`: the height that a majority has reached.
+            needed: How many members must refute a claim; 0 if there is no other member to ask.
         """
         if self.height <= max(self._proven, height):
             return
@@ -83,12 +92,12 @@ class Session:
 
     Attributes:
         nodes: The nodes it knows.
-        identity: Who signs unless a call names others; None for a client that only reads.
-        chain_id: The chain, 32 bytes.
-        timeout_seconds: How long a call tries, unless it says otherwise.
-        profile: The nodes it trusts; None when it speaks plaintext to addresses.
-        seen: The height that reads never go behind.
-        time: What time it is on the ledger, by which transactions expire.
+        identity: The identity that signs unless a call names other authors; None if it only reads.
+        chain_id: The chain's id, 32 bytes.
+        timeout_seconds: The default timeout of a call.
+        profile: The nodes it trusts; None if it was connected without a profile.
+        seen: The minimum height of its reads.
+        time: The ledger's time, by which transactions expire.
     """
 
     nodes: Nodes
@@ -100,7 +109,7 @@ class Session:
     time: LedgerTime = field(default_factory=LedgerTime)
 
     def attempts(self, timeout_seconds: float | None) -> Attempts:
-        """The tries of one request, within `timeout_seconds`."""
+        """Returns the attempts for one request, limited by `timeout_seconds`."""
         return Attempts(
             self.nodes,
             Deadline(self.timeout_seconds if timeout_seconds is None else timeout_seconds),
@@ -111,7 +120,7 @@ class Session:
         call: Callable[[RemoteNode, float], Awaitable[Answer]],
         timeout_seconds: float | None = None,
     ) -> Answer:
-        """Asks node after node, however far each has come."""
+        """Tries `call` at node after node, whatever height each has reached."""
         return await self.attempts(timeout_seconds).run(call)
 
     async def read(
@@ -133,35 +142,35 @@ class Session:
         await self.ask(lambda node, left: self._catch_up(node, Deadline(left)), timeout_seconds)
 
     async def _catch_up(self, node: RemoteNode, deadline: Deadline) -> None:
-        # The last question has as long as the first: a slow link is no lost connection.
-        patience = Deadline(min(deadline.remaining, _CATCH_UP_SECONDS))
-        wanted = self.seen.height
-        while self.nodes.reached(node) < wanted:
+        # The last poll gets the same timeout as the first, so a slow link does not look lost.
+        catch_up_deadline = Deadline(min(deadline.remaining, _CATCH_UP_SECONDS))
+        min_height = self.seen.height
+        while self.nodes.reached(node) < min_height:
             timeout = min(deadline.remaining, LATE_SECONDS)
             request = ledger_service_pb2.GetHeadRequest()
             height = (await node.ledger.GetHead(request, timeout=timeout)).height
             self.nodes.note_reached(node, height)
-            wanted = min(wanted, self.seen.height)
-            if height < wanted:
-                if patience.remaining <= _CATCH_UP_POLL_SECONDS:
-                    detail = f"{node.address} is at {height}, not yet at {wanted}"
-                    await self._doubt(node)
+            min_height = min(min_height, self.seen.height)
+            if height < min_height:
+                if catch_up_deadline.remaining <= _CATCH_UP_POLL_SECONDS:
+                    detail = f"{node.address} is at {height}, not yet at {min_height}"
+                    await self._check_seen_height(node)
                     raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
                 await asyncio.sleep(_CATCH_UP_POLL_SECONDS)
 
-    async def _doubt(self, node: RemoteNode) -> None:
-        """Asks whether there is more to wait for: it takes a leader to tell."""
+    async def _check_seen_height(self, node: RemoteNode) -> None:
+        """Checks whether the seen height really exists, which needs a leader's confirmation."""
         request, claimed = ledger_service_pb2.GetReadHeightRequest(), self.seen.height
         newest = (await node.ledger.GetReadHeight(request, timeout=LATE_SECONDS)).height
-        if newest < claimed:  # that is only the leader's word
+        if newest < claimed:  # so far only the leader says so
             executed = await confirmed_height(self.nodes, _executed, LATE_SECONDS)
             self.seen.prove(min(claimed, executed))
-        if self.seen.height == claimed:  # else a block came after the answer
+        if self.seen.height == claimed:  # otherwise a block arrived after the answer
             others = len(self.nodes.owners) - 1  # besides the member that claimed more
             self.seen.doubt(self.nodes.owner(node), newest, min(self.nodes.needed, others))
 
     def note(self, receipt: TransactionReceipt | None, node: RemoteNode) -> None:
-        """Remembers that `node` has executed the block of a receipt, and that we know of it."""
+        """Records that `node` has executed the receipt's block, and that this client saw it."""
         if receipt is not None:
             self.seen.claim(receipt.height, node.endpoint)
             self.nodes.note_reached(node, receipt.height)

@@ -1,1 +1,10 @@
-"""The ``client/reading`` package."""
+"""Reads from the ledger: proven under a certified head, or plain, trusting the node.
+
+Nothing here signs or submits a transaction.
+
+Read in this order: ``single_node`` (one question to one node), ``streams`` (streams that resume at
+another node) and ``plain_reads``; ``light_client`` (the newest certified head) with ``head_file``
+and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams`` and
+``verified_access``; ``proven_records`` and ``proven_trace`` (from claims to records); and
+``agreement`` (reads while certification lags).
+"""

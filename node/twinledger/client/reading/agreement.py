@@ -1,8 +1,8 @@
-"""Reads what is not certified yet: one node is not believed, several members' nodes are.
+"""Reads uncertified state by comparing the answers of several members' nodes.
 
-While too few members' nodes sign, nothing new can be proven. Yet just then members have to read
-what they vote on, to mend it. More nodes than may lie must say the same, so that an honest one is
-among them.
+While too few members' nodes sign heads, nothing new can be proven. But exactly then members must
+read the proposals that would repair this. An answer is accepted if more than f members give it, so
+that at least one of them is honest.
 """
 
 import asyncio
@@ -23,9 +23,9 @@ from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightReques
 Answer = TypeVar("Answer")
 
 _ANSWER_SECONDS: Final = 3.0
-"""How long one round waits for nodes that are silent."""
+"""How long one round waits for silent nodes."""
 _AGREE_SECONDS: Final = 10.0
-"""Nodes that are well are a moment apart, so they are asked again for so long."""
+"""How long rounds are repeated; even healthy nodes can be at different heights for a moment."""
 _PAUSE_SECONDS: Final = 0.3
 
 
@@ -35,52 +35,54 @@ async def agreed(
     read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]],
     timeout_seconds: float | None = None,
 ) -> ReportedAnswer[Answer]:
-    """Asks every member's node; returns the newest answer that enough of them give.
+    """Asks every member's node, and returns the newest answer that enough of them give.
 
     Args:
-        session: The nodes, and the height that the answer must not be behind.
-        members: How many members there are.
-        read: Asks one node within so many seconds; returns its height and its answer.
+        session: The nodes, and the minimum height of the answer.
+        members: The number of members.
+        read: Asks one node, with a timeout in seconds; returns its height and its answer.
         timeout_seconds: How long to try.
 
     Raises:
         LedgerError: NOT_AGREED.
     """
     seconds = session.timeout_seconds if timeout_seconds is None else timeout_seconds
-    deadline, least = Deadline(min(seconds, _AGREE_SECONDS)), needed(members)
-    wanted = session.seen.height
+    deadline, required = Deadline(min(seconds, _AGREE_SECONDS)), needed(members)
+    min_height = session.seen.height
     while True:
         answers = await ask_all(session.nodes, read, min(deadline.remaining, _ANSWER_SECONDS))
-        alike = _alike(answers, least)
-        wanted = min(wanted, session.seen.height)
-        if alike and len(alike.nodes) >= least:
-            if alike.height >= wanted:
-                return alike
-            # One node may have made that height up: then the others have it given up.
+        best = _best_supported(answers, required)
+        min_height = min(min_height, session.seen.height)
+        if best and len(best.nodes) >= required:
+            if best.height >= min_height:
+                return best
+            # One node may have invented the seen height; this lets the others refute it.
             with suppress(LedgerError):
                 await session.await_seen(deadline.remaining)
         if deadline.remaining <= _PAUSE_SECONDS:
-            who = ", ".join(alike.nodes) if alike else "none"
-            said = f"{least} of {members} must, and these do: {who}"
-            if alike and alike.height < wanted:
-                said += f"; they are at height {alike.height}, this client has seen {wanted}"
-            raise LedgerError(Code.NOT_AGREED, said)
+            agreeing = ", ".join(best.nodes) if best else "none"
+            detail = f"{required} of {members} must, and these do: {agreeing}"
+            if best and best.height < min_height:
+                detail += f"; they are at height {best.height}, this client has seen {min_height}"
+            raise LedgerError(Code.NOT_AGREED, detail)
         await asyncio.sleep(_PAUSE_SECONDS)
 
 
 async def executed_height(session: Session) -> int:
-    """The greatest height that more members have executed than may lie; 0 if too few answer.
+    """Returns the greatest height that more than f members have executed; 0 if too few answer.
 
-    Each node first executes what its leader confirms. It answers without that, too: a leader may
-    confirm nothing, or a height that never comes.
+    Each node is first asked to execute the height that its leader confirms. If that fails, its
+    current height counts, because a leader may confirm nothing, or a height that never comes.
     """
 
     async def read(node: RemoteNode, seconds: float) -> tuple[int, None]:
-        deadline, patience = Deadline(seconds), Deadline(seconds * 2 / 3)
+        deadline, leader_deadline = Deadline(seconds), Deadline(seconds * 2 / 3)
         try:
-            asked = node.ledger.GetReadHeight(GetReadHeightRequest(), timeout=patience.remaining)
-            request = GetHeadRequest(min_height=(await asked).height)
-            head = await node.ledger.GetHead(request, timeout=patience.remaining)
+            read_height = node.ledger.GetReadHeight(
+                GetReadHeightRequest(), timeout=leader_deadline.remaining
+            )
+            request = GetHeadRequest(min_height=(await read_height).height)
+            head = await node.ledger.GetHead(request, timeout=leader_deadline.remaining)
         except grpc.aio.AioRpcError:
             end_if_cancelled()
             head = await node.ledger.GetHead(GetHeadRequest(), timeout=deadline.remaining)
@@ -91,10 +93,12 @@ async def executed_height(session: Session) -> int:
     )
 
 
-def _alike(answers: list[ReportedAnswer[Answer]], least: int) -> ReportedAnswer[Answer] | None:
-    """The newest answer that `least` nodes give, or else the one that most give.
+def _best_supported(
+    answers: list[ReportedAnswer[Answer]], required: int
+) -> ReportedAnswer[Answer] | None:
+    """Returns the newest answer that `required` nodes give, or else the most frequent one.
 
-    Its height is one that an honest node has, for no more than `least - 1` may lie.
+    An honest node has reached the returned height, since at most `required - 1` nodes lie.
     """
     groups: list[list[ReportedAnswer[Answer]]] = []
     for each in answers:
@@ -105,10 +109,10 @@ def _alike(answers: list[ReportedAnswer[Answer]], least: int) -> ReportedAnswer[
             group.append(each)
 
     def height(group: list[ReportedAnswer[Answer]]) -> int:
-        return sorted((each.height for each in group), reverse=True)[:least][-1]
+        return sorted((each.height for each in group), reverse=True)[:required][-1]
 
     if not groups:
         return None
-    best = max(groups, key=lambda group: (min(len(group), least), height(group)))
+    best = max(groups, key=lambda group: (min(len(group), required), height(group)))
     nodes = tuple(name for each in best for name in each.nodes)
     return ReportedAnswer(best[0].answer, height(best), nodes)

@@ -1,7 +1,7 @@
-"""The newest head that a client has verified, kept on disk beside its profile.
+"""Stores a client's newest verified head on disk, beside its profile.
 
-The file is the proof of that head, as `twinledger verify --trusted-head` takes it. A new process
-begins where the last one stood, so a node cannot show it an older ledger either.
+The file is the proof of that head, in the form that `twinledger verify --trusted-head` accepts. A
+new process starts from it, so a node cannot present an older ledger after a restart either.
 """
 
 import fcntl
@@ -21,20 +21,20 @@ _SUFFIX = ".head"
 
 @dataclass(frozen=True, slots=True)
 class HeadFile:
-    """One client's file."""
+    """The file that holds one client's newest verified head."""
 
     path: Path
 
     @classmethod
     def beside(cls, profile: Path) -> "HeadFile":
-        """The file that belongs to a profile's."""
+        """Returns the head file that belongs to a profile file."""
         return cls(profile.with_name(profile.name + _SUFFIX))
 
     def load(self, chain_id: bytes) -> TrustState | None:
-        """Where the last process stood; None when there was none.
+        """Returns the head that an earlier process saved, or None if there is no file.
 
         Raises:
-            LedgerError: CONFIG_INVALID when the file is damaged or cannot be read; WRONG_CHAIN.
+            LedgerError: CONFIG_INVALID if the file is damaged or unreadable; WRONG_CHAIN.
         """
         try:
             raw = self.path.read_bytes()
@@ -43,32 +43,32 @@ class HeadFile:
         except OSError as error:
             raise LedgerError(Code.CONFIG_INVALID, f"{self.path}: {error.strerror}") from error
         try:
-            standing = trusted_head(raw)
+            trust = trusted_head(raw)
         except LedgerError as error:
-            said = f"{self.path} is no proof of a head ({error.detail or error.message}); move it"
-            raise LedgerError(Code.CONFIG_INVALID, f"{said} away only if you know why") from error
-        if standing.chain_id != chain_id:
-            raise LedgerError(Code.WRONG_CHAIN, f"{self.path} is of {standing.chain_id.hex()}")
-        return standing
+            detail = f"{self.path} is no proof of a head ({error.detail or error.message}); move it"
+            raise LedgerError(Code.CONFIG_INVALID, f"{detail} away only if you know why") from error
+        if trust.chain_id != chain_id:
+            raise LedgerError(Code.WRONG_CHAIN, f"{self.path} is of {trust.chain_id.hex()}")
+        return trust
 
-    def keep(self, raw: bytes, standing: TrustState) -> None:
-        """Writes the proof of a head, unless another process has kept a newer one by now.
+    def save(self, raw: bytes, trust: TrustState) -> None:
+        """Writes the proof of a head, unless another process has already saved a newer one.
 
         Raises:
-            LedgerError: CONFIG_INVALID when it cannot be written; as `load` does.
+            LedgerError: CONFIG_INVALID if it cannot be written; the errors of `load`.
         """
-        with errors_naming(self.path), _alone(self.path.parent):
-            kept = self.load(standing.chain_id)
-            if kept is None or kept.size < standing.size:
+        with errors_naming(self.path), _locked(self.path.parent):
+            saved = self.load(trust.chain_id)
+            if saved is None or saved.size < trust.size:
                 replace_file(self.path, raw)
 
 
 @contextmanager
-def _alone(folder: Path) -> Iterator[None]:
-    """Keeps out others who do the same: who compared before would replace what came since.
+def _locked(folder: Path) -> Iterator[None]:
+    """Locks out other writers, so that none overwrites a head saved after its own comparison.
 
-    The lock is the folder's own, as the file is another one after every replacement; it goes with
-    the process, however that ends.
+    The lock is on the folder, because every replacement creates a new file. It is released when the
+    process ends, however it ends.
     """
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:

@@ -1,8 +1,8 @@
-"""Follows the ledger from one certified head to the next, and asks for claims under the newest.
+"""The light client: tracks the newest certified head, and verifies claims under it.
 
-The head is proven once and then serves every read for a moment; a read that must see more, such as
-this client's own write, moves on to a newer one first. Whatever does not hold is raised with the
-name of what is wrong and the node that said it, and that node is left.
+A head is proven once and then serves all reads for a moment. A read that must see more, such as
+this client's own write, first advances to a newer head. A failed check raises an error that names
+the fault and the node, and the client moves to another node.
 """
 
 import asyncio
@@ -28,18 +28,21 @@ from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import HeadClaim
 
 FRESH_SECONDS: Final = 0.25
-"""How long a head serves reads before a newer one is asked for."""
+"""How long a head serves reads before a newer one is requested."""
 
 OLD_SECONDS: Final = 60.0
-"""Members sign the newest head again every ten seconds, also while nothing happens. A node with one
-that is older hides what came since, or too few members sign: another node is asked. So it is when
-a head is dated as far ahead: clocks were wrong, and it may be of any age."""
+"""The age at which a head is suspicious, and another node is asked.
+
+Members sign the newest head again every ten seconds, even when idle. An older head means that the
+node hides newer ones, or that too few members sign. The same applies to a head dated this far in
+the future: clocks were wrong, so it may be of any age.
+"""
 
 KEYS_PER_QUESTION: Final = 500
-"""Keys asked for in one question; a node takes twice as many."""
+"""The number of keys requested in one question; a node accepts twice as many."""
 
-_KEEP_SECONDS: Final = 5.0
-"""How often the head is written to disk at most, besides when the client is closed."""
+_SAVE_SECONDS: Final = 5.0
+"""The minimum interval between writes of the head file; it is also written on close."""
 
 
 Checked = TypeVar("Checked")
@@ -47,12 +50,12 @@ Checked = TypeVar("Checked")
 
 @dataclass(frozen=True, slots=True)
 class VerifiedClaim:
-    """A claim that was verified.
+    """A verified claim.
 
     Attributes:
         claim: The claim, of one of the kinds in ``proofs.claims``.
-        header: The block that it speaks of.
-        height: The height of the head that it was verified under.
+        header: The header of the block that the claim is about.
+        height: The height of the head under which it was verified.
         certificate: The certificate of that head.
     """
 
@@ -64,63 +67,59 @@ class VerifiedClaim:
 
 @dataclass(frozen=True, slots=True)
 class _ProvenHead:
-    """A proven head.
+    """A proven head, as received from one node.
 
     Attributes:
         bundle: Its proof.
-        standing: Where it leads.
+        trust: The state of trust at this head.
         certificate: Its certificate.
         time_us: The time of its newest block.
-        uncertified_height: The node's.
-        is_old: Whether the members signed it too long ago, or dated it too far ahead.
-        answered: What was asked under it, in the same call; None when it has to be asked alone.
+        uncertified_height: The uncertified height that the node reported.
+        is_old: Whether it was signed too long ago, or is dated too far ahead.
+        verified_claim: The claim that arrived in the same call; None if it needs a call of its own.
     """
 
     bundle: bytes
-    standing: TrustState
+    trust: TrustState
     certificate: bytes
     time_us: int
     uncertified_height: int
     is_old: bool
-    answered: VerifiedClaim | None = None
+    verified_claim: VerifiedClaim | None = None
 
 
 class LightClient:
-    """The newest certified head that this client has seen.
+    """Tracks the newest certified head that this client has seen, and verifies claims under it.
 
     Attributes:
         session: The session over which it asks.
-        standing: The head, with the consortium after it; None before the first.
-        uncertified_height: What a node says to have executed when nothing newer than the head can
-            be certified; 0 while the head is new.
+        trust: The head and the consortium at that head; None before the first head.
+        uncertified_height: The height that a node claims to have executed while nothing newer than
+            the head can be certified; 0 while the head is recent.
     """
 
     def __init__(
         self,
         session: Session,
-        moved: Callable[[TrustState], Awaitable[None]],
+        on_new_head: Callable[[TrustState], Awaitable[None]],
     ) -> None:
-        """`moved` is told the first head and every newer one, before anything is read under it."""
+        """`on_new_head` receives the first head and every newer one, before any read uses it."""
         self.session: Session = session
-        self._moved = moved
+        self._on_new_head = on_new_head
         self._file: HeadFile | None = None
-        self._unkept: bytes = b""
-        self._kept_at = -_KEEP_SECONDS
-        self._asked_at = -FRESH_SECONDS
-        self._moving = asyncio.Lock()
-        self._told = False
-        self.standing: TrustState | None = None
+        self._unsaved: bytes = b""
+        self._saved_at = -_SAVE_SECONDS
+        self._fetched_at = -FRESH_SECONDS
+        self._advancing = asyncio.Lock()
+        self._has_notified = False
+        self.trust: TrustState | None = None
         self._certificate: bytes = b""
         self.uncertified_height: int = 0
 
     def begin(self, file: HeadFile | None) -> None:
-        """Begins at what the file holds, or knowing only the chain.
-
-        Raises:
-            LedgerError: CONFIG_INVALID, WRONG_CHAIN.
-        """
+        """Starts from the head in the file or, without one, from the chain id alone."""
         self._file = file
-        self.standing = file.load(self.session.chain_id) if file else None
+        self.trust = file.load(self.session.chain_id) if file else None
 
     async def fresh(
         self,
@@ -128,22 +127,22 @@ class LightClient:
         timeout_seconds: float | None = None,
         *,
         seen: bool = True,
-        anew: bool = False,
+        refetch: bool = False,
     ) -> TrustState:
-        """The head, no older than a moment, that certifies at least `min_height`.
+        """Returns a recently fetched head that certifies at least `min_height`.
 
-        With `seen` it also certifies the height that this client has seen. With `anew` a node is
-        asked in any case.
+        With `seen` it also certifies the height that this client has seen. With `refetch` a node is
+        always asked.
 
         Raises:
-            LedgerError: HEAD_ROLLED_BACK, HEAD_CONFLICT, PROOF_TRUNCATED when a recovery cut off
-                the head that is known, or what `twinledger verify` would say; NOT_CERTIFIED,
-                HEIGHT_NOT_REACHED when no node has such a head in time.
+            LedgerError: HEAD_ROLLED_BACK, HEAD_CONFLICT, or an error of `twinledger verify`;
+                PROOF_TRUNCATED if a recovery cut off the trusted head; NOT_CERTIFIED or
+                HEIGHT_NOT_REACHED if no node has such a head in time.
         """
-        if anew:
-            self._asked_at = -FRESH_SECONDS
-        await self._move(min_height, timeout_seconds, seen=seen)
-        return self._standing
+        if refetch:
+            self._fetched_at = -FRESH_SECONDS
+        await self._advance(min_height, timeout_seconds, seen=seen)
+        return self._required_trust
 
     async def ask(
         self,
@@ -152,52 +151,54 @@ class LightClient:
         *,
         min_height: int = 0,
         hint_height: int = 0,
-        now: bool = True,
+        at_head: bool = True,
     ) -> VerifiedClaim:
-        """Asks for a claim and verifies it under a head that certifies all that was seen.
+        """Requests a claim, and verifies it under a head that certifies the seen height.
 
         Args:
-            question: What is asked.
+            question: The claim to request.
             timeout_seconds: How long to try.
-            min_height: The head certifies at least this height.
-            hint_height: And this one, unless certification waits: the question was made of what a
-                node has executed by then.
-            now: The claim must be of the head's own block, not of an older one.
+            min_height: A height that the head must certify.
+            hint_height: The height of the unproven answer on which the question is based. The head
+                must certify it too, unless certification lags.
+            at_head: Whether the claim must be about the head's own block, not an older one.
 
         Raises:
-            LedgerError: as `fresh` does; PROOF_INVALID for an answer to another question; what the
-                node refuses.
+            LedgerError: the errors of `fresh`; PROOF_INVALID for an answer to another question; the
+                node's refusal.
         """
-        if hint_height and not self._serves(hint_height, time.monotonic()):
-            self._asked_at = -FRESH_SECONDS
-            newest = await self.ask(question, timeout_seconds, min_height=min_height, now=now)
+        if hint_height and not self._suffices(hint_height, time.monotonic()):
+            self._fetched_at = -FRESH_SECONDS
+            newest = await self.ask(
+                question, timeout_seconds, min_height=min_height, at_head=at_head
+            )
             if newest.height >= hint_height or self.uncertified_height:
                 return newest
             min_height = hint_height
-        answered = await self._move(min_height, timeout_seconds, question, now=now)
-        if answered is not None:
-            return answered
+        verified_claim = await self._advance(min_height, timeout_seconds, question, at_head=at_head)
+        if verified_claim is not None:
+            return verified_claim
         try:
-            return await self._ask_under(self._standing, question, now, timeout_seconds)
+            return await self._ask_under(self._required_trust, question, at_head, timeout_seconds)
         except LedgerError as error:
-            if error.code is not Code.PRUNED or not now:
+            if error.code is not Code.PRUNED or not at_head:
                 raise
-            # Meanwhile the ledger may have gone on by more heights than the node keeps.
-            self._asked_at = -FRESH_SECONDS
-            answered = await self._move(min_height, timeout_seconds, question)
-            if answered is None:
+            # The ledger may have advanced so far meanwhile that the node pruned our head's state.
+            self._fetched_at = -FRESH_SECONDS
+            verified_claim = await self._advance(min_height, timeout_seconds, question)
+            if verified_claim is None:
                 raise
-            return answered
+            return verified_claim
 
     @property
     def certified_height(self) -> int:
-        """The height of the newest certified head that was seen; -1 before the first."""
-        return self.standing.size - 1 if self.standing else -1
+        """The height of the newest certified head seen so far; -1 before the first."""
+        return self.trust.size - 1 if self.trust else -1
 
     async def height(self, min_height: int = 0) -> int:
-        """The height of the newest certified head."""
-        standing = await self.fresh(min_height)
-        return standing.size - 1
+        """Returns the height of a fresh head that certifies at least `min_height`."""
+        trust = await self.fresh(min_height)
+        return trust.size - 1
 
     async def state(
         self,
@@ -207,122 +208,128 @@ class LightClient:
         min_height: int = 0,
         hint_height: int = 0,
     ) -> tuple[dict[bytes, bytes | None], int]:
-        """What keys of the state have, None for nothing, and the height they were proven at."""
-        asked = sorted(set(keys))
+        """Returns the proven values of state keys (None if absent) and the height of the proof."""
+        sorted_keys = sorted(set(keys))
         values: dict[bytes, bytes | None] = {}
         height = min_height
-        for start in range(0, len(asked), KEYS_PER_QUESTION):
-            question = state_question(asked[start : start + KEYS_PER_QUESTION])
-            found = await self.ask(
+        for start in range(0, len(sorted_keys), KEYS_PER_QUESTION):
+            question = state_question(sorted_keys[start : start + KEYS_PER_QUESTION])
+            answer = await self.ask(
                 question, timeout_seconds, min_height=height, hint_height=hint_height
             )
-            values |= {each.key: each.value for each in found.claim.values}
-            height = found.height
+            values |= {each.key: each.value for each in answer.claim.values}
+            height = answer.height
         return values, height
 
     async def _ask_under(
-        self, standing: TrustState, question: Question, now: bool, timeout_seconds: float | None
+        self, trust: TrustState, question: Question, at_head: bool, timeout_seconds: float | None
     ) -> VerifiedClaim:
         message, certificate = question.to_message(0), self._certificate
-        message.under_size = standing.size
+        message.under_size = trust.size
 
         async def attempt(node: RemoteNode, seconds: float) -> VerifiedClaim:
             raw = (await node.ledger.Prove(message, timeout=seconds)).claim
-            return await _verified(node, _answered, raw, question, standing, certificate, now)
+            return await _check_in_thread(
+                node, _verify_claim, raw, question, trust, certificate, at_head
+            )
 
         return await self.session.ask(attempt, timeout_seconds)
 
     async def close(self) -> None:
-        """Writes what is not written yet."""
-        await self._keep()
+        """Saves the head if it is not saved yet."""
+        await self._save()
 
     @property
-    def _standing(self) -> TrustState:
-        if self.standing is None:
+    def _required_trust(self) -> TrustState:
+        if self.trust is None:
             raise LedgerError(Code.NOT_CERTIFIED)
-        return self.standing
+        return self.trust
 
-    def _least(self, min_height: int, seen: bool) -> int:
+    def _required_height(self, min_height: int, seen: bool) -> int:
         return max(min_height, self.session.seen.height if seen else 0)
 
-    def _serves(self, least: int, since: float) -> bool:
-        """Whether the head is young enough for what began at `since`, and certifies enough."""
-        young = self._asked_at > since - FRESH_SECONDS
-        return young and self.standing is not None and self.standing.size > least
+    def _suffices(self, required_height: int, since: float) -> bool:
+        """Returns whether the head was fresh at the time `since` and covers `required_height`."""
+        young = self._fetched_at > since - FRESH_SECONDS
+        return young and self.trust is not None and self.trust.size > required_height
 
-    async def _move(
+    async def _advance(
         self,
         min_height: int,
         timeout_seconds: float | None,
         question: Question | None = None,
         *,
-        now: bool = True,
+        at_head: bool = True,
         seen: bool = True,
     ) -> VerifiedClaim | None:
-        """Moves on to the newest head unless the one that is known serves.
+        """Advances to the newest head, unless the current one suffices.
 
         Returns:
-            The answer to the question, which saves the round trip of asking for it; None when it
-            has to be asked under the head: that one served, or the node refuses to answer.
+            The answer to the question, which saves a round trip. None if the question must be asked
+                separately, because the current head sufficed or the node refused to answer.
         """
-        since, least = time.monotonic(), self._least(min_height, seen)
-        if self._serves(least, since):
+        since, required_height = time.monotonic(), self._required_height(min_height, seen)
+        if self._suffices(required_height, since):
             return None
-        async with self._moving:
-            # Who waited takes the head that was asked for meanwhile, however long that took.
-            if self._serves(least, since):
+        async with self._advancing:
+            # A call that waited for the lock uses the head fetched meanwhile, however slowly.
+            if self._suffices(required_height, since):
                 return None
-            before, asked_at = self.standing, time.monotonic()
-            found = await self._newest(before, min_height, timeout_seconds, question, now, seen)
-            await self._take(found, before)
-            self._asked_at = asked_at
-            return found.answered
+            previous, fetched_at = self.trust, time.monotonic()
+            head = await self._fetch_newest(
+                previous, min_height, timeout_seconds, question, at_head, seen
+            )
+            await self._adopt(head, previous)
+            self._fetched_at = fetched_at
+            return head.verified_claim
 
-    async def _newest(
+    async def _fetch_newest(
         self,
-        before: TrustState | None,
+        previous: TrustState | None,
         min_height: int,
         timeout_seconds: float | None,
         question: Question | None,
-        now: bool,
+        at_head: bool,
         seen: bool,
     ) -> _ProvenHead:
         heads: list[_ProvenHead] = []
 
         async def attempt(node: RemoteNode, seconds: float) -> _ProvenHead:
-            least = self._least(min_height, seen)
-            message = (question or head_question()).to_message(before.size if before else 0)
-            message.min_height, message.settled = least, True
+            required_height = self._required_height(min_height, seen)
+            message = (question or head_question()).to_message(previous.size if previous else 0)
+            message.min_height, message.settled = required_height, True
             message.with_head = question is not None
-            async with detecting_truncation(node, seconds, before):
+            async with detecting_truncation(node, seconds, previous):
                 answer = await node.ledger.Prove(message, timeout=seconds)
                 raw = answer.bundle
-                standing = await _verified(
-                    node, light_client.follow, raw, self.session.chain_id, before
+                trust = await _check_in_thread(
+                    node, light_client.follow, raw, self.session.chain_id, previous
                 )
-            if standing.size <= least:
-                said = f"{node.address} proves no head above height {least}"
-                raise LedgerError(Code.HEIGHT_NOT_REACHED, said)
+            if trust.size <= required_height:
+                detail = f"{node.address} proves no head above height {required_height}"
+                raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
             bundle = Bundle.decode(raw)
             certificate, claim = bundle.head.certificate, cast("HeadClaim", bundle.claim)
             age = time.time() - signed_at_s(certificate)
-            found = _ProvenHead(
+            proven_head = _ProvenHead(
                 bundle=raw,
-                standing=standing,
+                trust=trust,
                 certificate=certificate,
                 time_us=BlockHeader.decode(claim.block.header).time_us,
                 uncertified_height=answer.uncertified_height,
                 is_old=abs(age) > OLD_SECONDS,
             )
-            heads.append(found)
-            if found.is_old:
+            heads.append(proven_head)
+            if proven_head.is_old:
                 when = f"{age:.0f} s ago" if age > 0 else f"{-age:.0f} s in the future"
-                said = f"{node.address}: its newest head was signed {when}"
-                raise LedgerError(Code.HEAD_ROLLED_BACK, said)
+                detail = f"{node.address}: its newest head was signed {when}"
+                raise LedgerError(Code.HEAD_ROLLED_BACK, detail)
             if question is None or not answer.claim:
-                return found
-            checked = (answer.claim, question, standing, certificate, now)
-            return replace(found, answered=await _verified(node, _answered, *checked))
+                return proven_head
+            arguments = (answer.claim, question, trust, certificate, at_head)
+            return replace(
+                proven_head, verified_claim=await _check_in_thread(node, _verify_claim, *arguments)
+            )
 
         read = self.session.read if seen else self.session.ask
         try:
@@ -330,39 +337,40 @@ class LightClient:
         except LedgerError:
             if not heads or not all(head.is_old for head in heads):
                 raise
-            # Nobody has a newer one: too few members sign. What lies above it one node could hide.
-            newest = max(heads, key=lambda each: each.standing.size)
-            above = max(head.uncertified_height for head in heads)
-            return replace(newest, uncertified_height=above)
+            # No node has a newer head, so too few members sign. Use the highest uncertified height
+            # reported, because a single node could understate it.
+            newest = max(heads, key=lambda each: each.trust.size)
+            uncertified = max(head.uncertified_height for head in heads)
+            return replace(newest, uncertified_height=uncertified)
 
-    async def _take(self, found: _ProvenHead, before: TrustState | None) -> None:
-        self.uncertified_height, self._certificate = found.uncertified_height, found.certificate
-        limits = found.standing.consortium.limits
-        self.session.time.prove(found.time_us, limits.max_lifetime_us)
-        newer = before is None or found.standing.size > before.size
-        if newer or not self._told:
-            # The file's head too: the profile beside it may be older than that.
-            await self._moved(found.standing)
-            self._told = True
+    async def _adopt(self, head: _ProvenHead, previous: TrustState | None) -> None:
+        self.uncertified_height, self._certificate = head.uncertified_height, head.certificate
+        limits = head.trust.consortium.limits
+        self.session.time.prove(head.time_us, limits.max_lifetime_us)
+        newer = previous is None or head.trust.size > previous.size
+        if newer or not self._has_notified:
+            # Also report a head loaded from the file: the profile may be older than that head.
+            await self._on_new_head(head.trust)
+            self._has_notified = True
         if newer:
-            self._unkept = found.bundle
-        self.standing = found.standing
-        if time.monotonic() - self._kept_at >= _KEEP_SECONDS:
-            await self._keep()
+            self._unsaved = head.bundle
+        self.trust = head.trust
+        if time.monotonic() - self._saved_at >= _SAVE_SECONDS:
+            await self._save()
 
-    async def _keep(self) -> None:
-        if self._file is None or not self._unkept or self.standing is None:
+    async def _save(self) -> None:
+        if self._file is None or not self._unsaved or self.trust is None:
             return
-        raw = self._unkept
-        await asyncio.to_thread(self._file.keep, raw, self.standing)
-        # Only now: what could not be written is tried again.
-        self._kept_at = time.monotonic()
-        if self._unkept is raw:
-            self._unkept = b""
+        raw = self._unsaved
+        await asyncio.to_thread(self._file.save, raw, self.trust)
+        # Set only after success, so that a failed write is retried.
+        self._saved_at = time.monotonic()
+        if self._unsaved is raw:
+            self._unsaved = b""
 
 
-async def _verified(node: RemoteNode, check: Callable[..., Checked], *args: Any) -> Checked:
-    """Checks in a thread: signatures take a while, and other calls go on meanwhile."""
+async def _check_in_thread(node: RemoteNode, check: Callable[..., Checked], *args: Any) -> Checked:
+    """Runs a check in a thread, so that verifying signatures does not block other calls."""
     try:
         return await asyncio.to_thread(check, *args)
     except LedgerError as error:
@@ -371,19 +379,19 @@ async def _verified(node: RemoteNode, check: Callable[..., Checked], *args: Any)
 
 
 def signed_at_s(certificate: bytes) -> int:
-    """When a head was signed, seconds since 1970: half of the signers cannot make it look newer."""
+    """Returns a head's median signing time in seconds, which half the signers cannot raise."""
     lines = SignedNote.parse(certificate).lines
     return sorted(timestamp_s(line) for line in lines)[(len(lines) - 1) // 2]
 
 
-def _answered(
-    raw: bytes, question: Question, standing: TrustState, certificate: bytes, now: bool
+def _verify_claim(
+    raw: bytes, question: Question, trust: TrustState, certificate: bytes, at_head: bool
 ) -> VerifiedClaim:
-    claim, told = light_client.check_bare_claim(raw, standing)
-    height = standing.size - 1
+    claim, checked = light_client.check_bare_claim(raw, trust)
+    height = trust.size - 1
     if not answers(claim, question):
         raise LedgerError(Code.PROOF_INVALID, "it proves something else than was asked")
-    if now and told.header.height != height:
-        said = f"it is of height {told.header.height}, not of the newest certified {height}"
-        raise LedgerError(Code.HEAD_ROLLED_BACK, said)
-    return VerifiedClaim(claim, told.header, height, certificate)
+    if at_head and checked.header.height != height:
+        detail = f"it is of height {checked.header.height}, not of the newest certified {height}"
+        raise LedgerError(Code.HEAD_ROLLED_BACK, detail)
+    return VerifiedClaim(claim, checked.header, height, certificate)

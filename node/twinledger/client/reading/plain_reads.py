@@ -1,6 +1,6 @@
-"""Reads that take a node at its word: for whoever runs that node.
+"""Reads that trust the node, for clients that run that node themselves.
 
-The same calls as in ``verified_reads``, which is what a client uses unless it says otherwise.
+``verified_reads``, the default, has the same methods.
 """
 
 from collections.abc import AsyncGenerator, Sequence
@@ -23,16 +23,16 @@ from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_servi
 
 
 class PlainReads:
-    """What nodes answer."""
+    """Reads that return a node's answers without proof."""
 
     uncertified_height: int = 0
-    """A node's word is as new as the node."""
+    """Always 0: plain reads do not wait for certification."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
 
     async def twin(self, twin_id: str, timeout_seconds: float | None) -> Twin:
-        """A twin."""
+        """Returns a twin."""
 
         async def attempt(node: RemoteNode, seconds: float) -> Twin:
             request = wire.request(
@@ -46,7 +46,7 @@ class PlainReads:
         return await self._session.read(attempt, timeout_seconds)
 
     async def twins(self, request: twin_service_pb2.ListTwinsRequest) -> AsyncGenerator[Twin, None]:
-        """Twins without properties and relationships, page after page."""
+        """Yields twins without properties and relationships, page by page."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[Twin], str]:
             page = await node.twins.ListTwins(request, timeout=seconds)
@@ -62,7 +62,7 @@ class PlainReads:
     async def history(
         self, request: twin_service_pb2.GetHistoryRequest
     ) -> AsyncGenerator[TwinUpdate, None]:
-        """A twin's updates, page after page."""
+        """Yields a twin's updates, page by page."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[TwinUpdate], int]:
             page = await node.twins.GetHistory(request, timeout=seconds)
@@ -79,7 +79,7 @@ class PlainReads:
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None
     ) -> Trace:
-        """What lies up or down the relationships."""
+        """Returns the twins that are reachable upstream or downstream."""
 
         async def attempt(node: RemoteNode, seconds: float) -> Trace:
             return Trace.from_message(await node.twins.Trace(request, timeout=seconds))
@@ -89,7 +89,7 @@ class PlainReads:
     async def watch(
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
     ) -> AsyncGenerator[TwinUpdate, None]:
-        """Updates as they happen."""
+        """Yields updates as they happen."""
         begin = after or await streams.newest(self._session)
         async for update in streams.watch(
             self._session, twin_ids, prefix, begin, streams.unchecked
@@ -99,7 +99,7 @@ class PlainReads:
     async def transaction(
         self, transaction_id: bytes, timeout_seconds: float | None
     ) -> TransactionStatus:
-        """What is known of a transaction."""
+        """Returns the status of a transaction."""
         return await get_transaction(
             self._session, transaction_id, timeout_seconds, self.prove_receipt
         )
@@ -107,12 +107,12 @@ class PlainReads:
     async def prove_receipt(
         self, status: TransactionStatus, timeout_seconds: float | None
     ) -> TransactionStatus:
-        """What a node has told of a transaction that it says is certified."""
+        """Returns the status unchanged, because plain reads prove nothing."""
         del timeout_seconds
         return status
 
     async def block(self, height: int, timeout_seconds: float | None) -> Block:
-        """A block."""
+        """Returns a block."""
 
         async def attempt(node: RemoteNode, seconds: float) -> Block:
             return await read_block(node, seconds, height)
@@ -120,12 +120,12 @@ class PlainReads:
         return await self._session.read(attempt, timeout_seconds)
 
     async def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block, None]:
-        """Blocks in order."""
+        """Yields blocks in order."""
         async for message in streams.blocks(self._session, from_height, to_height):
             yield Block.from_message(message)
 
     async def head(self, timeout_seconds: float | None) -> Head:
-        """The newest block."""
+        """Returns the newest block that a node has executed."""
 
         async def attempt(node: RemoteNode, seconds: float) -> Head:
             request = ledger_service_pb2.GetHeadRequest()
@@ -134,7 +134,7 @@ class PlainReads:
         return await self._session.read(attempt, timeout_seconds)
 
     async def policy(self, twin_id: str, timeout_seconds: float | None) -> TwinPolicy:
-        """A twin's policy."""
+        """Returns a twin's policy."""
         request = wire.request(twin_service_pb2.GetAccessRequest, twin_id=twin_id)
 
         async def attempt(node: RemoteNode, seconds: float) -> TwinPolicy:
@@ -145,7 +145,7 @@ class PlainReads:
     async def explanation(
         self, twin_id: str, path: str, identity: str, timeout_seconds: float | None
     ) -> Explanation:
-        """Which rule decides what an identity may do."""
+        """Returns an identity's permissions at a path, with the deciding rules."""
         request = wire.request(
             twin_service_pb2.ExplainAccessRequest, twin_id=twin_id, path=path, identity=identity
         )
@@ -164,19 +164,19 @@ class PlainReads:
         return await self._session.read(read_consortium, timeout_seconds)
 
     async def proposals(self, timeout_seconds: float | None) -> list[Proposal]:
-        """The newest proposals."""
-        _, found = await self._session.read(read_proposals, timeout_seconds)
-        return found
+        """Returns the newest proposals."""
+        _, proposals = await self._session.read(read_proposals, timeout_seconds)
+        return proposals
 
     async def identities(
         self, request: consortium_service_pb2.ListIdentitiesRequest
     ) -> AsyncGenerator[IdentityRecord, None]:
-        """Identities, page after page."""
+        """Yields identities, page by page."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[IdentityRecord], str]:
             page = await node.consortium.ListIdentities(request, timeout=seconds)
-            found = [identity_from_message(each) for each in page.identities]
-            return found, page.next_after_identity
+            listed = [identity_from_message(each) for each in page.identities]
+            return listed, page.next_after_identity
 
         while True:
             records, request.after_identity = await self._session.read(attempt)
@@ -192,7 +192,7 @@ async def get_transaction(
     timeout_seconds: float | None,
     prove_receipt: ProveReceipt,
 ) -> TransactionStatus:
-    """What is known of a transaction; that there is no receipt takes several nodes."""
+    """Returns a transaction's status; several nodes must confirm that it has no receipt."""
     request = wire.request(ledger_service_pb2.GetTransactionRequest, transaction_id=transaction_id)
     stages: dict[str, Stage] = {}  # by member
 
@@ -215,12 +215,12 @@ async def get_transaction(
     except LedgerError as error:
         if error.code is not Code.TRANSACTION_NOT_FOUND or not stages:
             raise
-    # Whoever reads EXPIRED signs the same order anew, so one liar must not be enough for it.
+    # A caller that reads EXPIRED signs the operations again, so one liar must not suffice.
     if [*stages.values()].count(Stage.EXPIRED) >= session.nodes.needed:
         return TransactionStatus(transaction_id, Stage.EXPIRED, None)
-    # One may wait at the node that took it and be unknown to the others.
-    waits = Stage.PENDING in stages.values()
-    return TransactionStatus(transaction_id, Stage.PENDING if waits else Stage.UNKNOWN, None)
+    # It may be pending at the node that accepted it, and unknown to the others.
+    is_pending = Stage.PENDING in stages.values()
+    return TransactionStatus(transaction_id, Stage.PENDING if is_pending else Stage.UNKNOWN, None)
 
 
 _WITHOUT_RECEIPT: Final = (Stage.UNKNOWN, Stage.PENDING, Stage.EXPIRED)

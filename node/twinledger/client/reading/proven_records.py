@@ -1,7 +1,7 @@
-"""From claims that were verified to the records that reads return. Nothing is checked here again.
+"""Converts verified claims to the records that reads return, without verifying them again.
 
-Only where a claim leaves something open, the index of a transaction in its block, a node's word is
-taken, and held against the path that was proven.
+A claim leaves one thing open: a transaction's index in its block. That comes from the node, and is
+checked against the proven audit path.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -39,7 +39,7 @@ _HASH_BYTES = 32
 
 
 def twin_of(claim: TwinClaim | PartsClaim, height: int) -> Twin:
-    """The twin of a claim; what was proven in parts is a part."""
+    """Returns the twin of a claim; a claim of kind parts gives a `partial` twin."""
     if isinstance(claim, TwinClaim):
         return _twin(claim.id, claim.twin.record, claim.leaves, height, partial=False)
     (part,) = claim.twins
@@ -48,12 +48,12 @@ def twin_of(claim: TwinClaim | PartsClaim, height: int) -> Twin:
 
 
 def twins_of(claim: PartsClaim, height: int) -> dict[str, Twin]:
-    """The twins of a claim by id, without properties and relationships."""
+    """Returns the twins of a claim by id, without properties and relationships."""
     return {each.id: _twin(each.id, each.record, (), height) for each in claim.twins}
 
 
 def relationships_of(claim: PartsClaim) -> dict[str, tuple[Relationship, ...]]:
-    """The relationships of a claim by the twin that they start from."""
+    """Returns the relationships of a claim, by source twin."""
     return {
         part.id: tuple(
             _relationship(key, _leaf(each.leaf))
@@ -72,21 +72,21 @@ def _twin(
     *,
     partial: bool = False,
 ) -> Twin:
-    found = records.Twin.decode(TwinId(twin_id), record)
-    shown = [
+    twin = records.Twin.decode(TwinId(twin_id), record)
+    disclosed = [
         (twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY), leaf.key.decode("ascii"), _leaf(leaf))
         for leaf in leaves
     ]
     return Twin(
-        found.twin_id,
-        found.model,
-        found.owner,
-        found.version,
-        found.history_head,
-        found.retired,
-        found.successor_id,
-        tuple(_property(k, v) for kind, k, v in shown if kind is PROPERTY),
-        tuple(_relationship(k, v) for kind, k, v in shown if kind is RELATIONSHIP),
+        twin.twin_id,
+        twin.model,
+        twin.owner,
+        twin.version,
+        twin.history_head,
+        twin.retired,
+        twin.successor_id,
+        tuple(_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
+        tuple(_relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP),
         height,
         partial,
     )
@@ -112,59 +112,59 @@ def _relationship(key: str, record: dict[str, Any]) -> Relationship:
 
 
 def block_of(claim: BlockClaim) -> Block:
-    """The block of a claim. No header tells an entry's kind, so it has none."""
+    """Returns the block of a claim, without its kind, which the header does not record."""
     raw = claim.block.header
     receipts = tuple(Receipt.decode(each) for each in claim.receipts)
     header = BlockHeader.decode(raw)
     return Block(header, header_hash(raw), raw, None, claim.transactions, receipts)
 
 
-def check_receipt(claim: TransactionClaim, answered: TransactionReceipt) -> None:
-    """Checks a receipt that a node answered against the claim that proves it.
+def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None:
+    """Checks a receipt that a node reported against the claim that proves it.
 
-    Index, code and failed operation are the node's word; a committed transaction has none of the
-    last two.
+    The index, the code and the failed operation come from the node. A committed transaction has
+    neither of the last two.
 
     Raises:
-        LedgerError: ANSWER_UNPROVEN when another receipt is proven.
+        LedgerError: ANSWER_UNPROVEN if the claim proves another receipt.
     """
-    _check_place(claim, answered.index)
-    header, found = BlockHeader.decode(claim.block.header), _receipt(claim)
+    _check_index(claim, reported.index)
+    header, receipt = BlockHeader.decode(claim.block.header), _receipt(claim)
     proven = TransactionReceipt(
-        found.transaction_id,
+        receipt.transaction_id,
         header.height,
-        answered.index,
-        found.outcome,
-        found.events,
+        reported.index,
+        receipt.outcome,
+        receipt.events,
         header.time_us,
-        None if found.committed else answered.code,
-        None if found.committed else answered.failed_operation,
+        None if receipt.committed else reported.code,
+        None if receipt.committed else reported.failed_operation,
     )
-    if proven != answered:
+    if proven != reported:
         raise LedgerError(Code.ANSWER_UNPROVEN, "another receipt is proven than was answered")
 
 
 @dataclass(frozen=True, slots=True)
 class ProvenTransaction:
-    """A transaction of a block, and what became of it."""
+    """A proven transaction, with its block's header and its receipt."""
 
     header: BlockHeader
-    shown: OutcomeProof
+    outcome_proof: OutcomeProof
     receipt: Receipt
 
     def updates(self, index: int) -> Iterator[twin_service_pb2.TwinUpdate]:
-        """The updates that it made, as a node tells them.
+        """Yields the updates that the transaction made, as protobuf messages.
 
         Args:
-            index: Its place in the block, as a node tells it.
+            index: Its position in the block, as reported by a node.
 
         Raises:
-            LedgerError: ANSWER_UNPROVEN when it cannot stand there.
+            LedgerError: ANSWER_UNPROVEN if the audit path does not fit that position.
         """
-        _check_place(self.shown, index)
+        _check_index(self.outcome_proof, index)
         if not self.receipt.committed:
             return
-        split = signed_transactions.split(self.shown.transaction)
+        split = signed_transactions.split(self.outcome_proof.transaction)
         operations = operation_messages(split.body)
         for number, (operation, event) in enumerate(
             zip(operations, self.receipt.events, strict=True)
@@ -186,44 +186,44 @@ class ProvenTransaction:
 
 
 def transactions_of(claim: TransactionsClaim) -> Mapping[bytes, ProvenTransaction]:
-    """The transactions of a claim by their ids."""
-    found = {}
+    """Returns the transactions of a claim by id."""
+    transactions = {}
     for block in claim.blocks:
         header = BlockHeader.decode(block.block.header)
-        for shown in block.transactions:
-            receipt = _receipt(shown)
-            found[receipt.transaction_id] = ProvenTransaction(header, shown, receipt)
-    return found
+        for outcome_proof in block.transactions:
+            receipt = _receipt(outcome_proof)
+            transactions[receipt.transaction_id] = ProvenTransaction(header, outcome_proof, receipt)
+    return transactions
 
 
 def proven_update(
-    told: twin_service_pb2.TwinUpdate, proven: Mapping[bytes, ProvenTransaction]
+    reported: twin_service_pb2.TwinUpdate, proven: Mapping[bytes, ProvenTransaction]
 ) -> twin_service_pb2.TwinUpdate:
-    """The update that a node told, as its transaction proves it; withheld when that is not shown.
+    """Rebuilds a reported update from its proven transaction; withheld if that is undisclosed.
 
     Raises:
-        LedgerError: ANSWER_UNPROVEN when the transaction made no such update.
+        LedgerError: ANSWER_UNPROVEN if the transaction made no such update.
     """
-    found = proven.get(told.origin.transaction_id)
-    if found is None:
-        place = twin_service_pb2.Origin(cursor=told.origin.cursor)
+    transaction = proven.get(reported.origin.transaction_id)
+    if transaction is None:
+        position = twin_service_pb2.Origin(cursor=reported.origin.cursor)
         return twin_service_pb2.TwinUpdate(
-            twin_id=told.twin_id, version=told.version, origin=place, withheld=True
+            twin_id=reported.twin_id, version=reported.version, origin=position, withheld=True
         )
-    index = told.origin.cursor.index
-    if found.header.height == told.origin.cursor.height:
-        for update in found.updates(index):
-            if (update.twin_id, update.version) == (told.twin_id, told.version):
+    index = reported.origin.cursor.index
+    if transaction.header.height == reported.origin.cursor.height:
+        for update in transaction.updates(index):
+            if (update.twin_id, update.version) == (reported.twin_id, reported.version):
                 return update
-    said = f"transaction {told.origin.transaction_id.hex()} made no such update"
-    raise LedgerError(Code.ANSWER_UNPROVEN, said)
+    detail = f"transaction {reported.origin.transaction_id.hex()} made no such update"
+    raise LedgerError(Code.ANSWER_UNPROVEN, detail)
 
 
-def _receipt(shown: TransactionClaim | OutcomeProof) -> Receipt:
-    return Receipt.decode(shown.receipt)
+def _receipt(outcome_proof: TransactionClaim | OutcomeProof) -> Receipt:
+    return Receipt.decode(outcome_proof.receipt)
 
 
-def _check_place(shown: TransactionClaim | OutcomeProof, index: int) -> None:
-    if not fits_index(index, shown.sides, len(shown.receipt_path) // _HASH_BYTES):
-        said = f"its path in the block leads to another place than {index}"
-        raise LedgerError(Code.ANSWER_UNPROVEN, said)
+def _check_index(outcome_proof: TransactionClaim | OutcomeProof, index: int) -> None:
+    if not fits_index(index, outcome_proof.sides, len(outcome_proof.receipt_path) // _HASH_BYTES):
+        detail = f"its path in the block leads to another position than {index}"
+        raise LedgerError(Code.ANSWER_UNPROVEN, detail)

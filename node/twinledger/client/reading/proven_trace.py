@@ -1,4 +1,4 @@
-"""A trace from proven parts: a node's answer says what to look at, the proofs what is there."""
+"""Rebuilds a trace from proofs; the node's own trace is only a hint of what to have proven."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -10,11 +10,11 @@ from twinledger.proofs.claims import PartsClaim
 from twinledger.v1 import twin_service_pb2
 
 Edges: TypeAlias = dict[str, list[tuple[str, TracedRelationship]]]
-"""From a twin: where each relationship leads, the way the trace goes."""
+"""For each twin, its relationships in the trace's direction, each with the twin it leads to."""
 
 
 def keys_of(hint: Trace) -> Iterator[tuple[str, str]]:
-    """Twins, and keys of their trees, to have proven; the empty key stands for the twin alone."""
+    """Yields the (twin id, key) pairs to prove; an empty key stands for the twin's own record."""
     for twin in hint.twins:
         yield twin.id, ""
     for each in hint.relationships:
@@ -22,23 +22,23 @@ def keys_of(hint: Trace) -> Iterator[tuple[str, str]]:
 
 
 def merge(twins: dict[str, Twin], claim: PartsClaim, height: int) -> None:
-    """Adds what a claim has proven to what is known of the twins."""
-    found = relationships_of(claim)
+    """Adds the twins and relationships that a claim proves to `twins`."""
+    relationships = relationships_of(claim)
     for twin_id, twin in twins_of(claim, height).items():
-        known = twins[twin_id].relationships if twin_id in twins else ()
-        twins[twin_id] = replace(twin, relationships=(*known, *found.get(twin_id, ())))
+        previous = twins[twin_id].relationships if twin_id in twins else ()
+        twins[twin_id] = replace(twin, relationships=(*previous, *relationships.get(twin_id, ())))
 
 
-def walked(
+def walk(
     request: twin_service_pb2.TraceRequest, twins: dict[str, Twin], hint: Trace, height: int
 ) -> Trace:
-    """The trace over what is proven; whether it is cut short is the node's word."""
+    """Returns the trace over the proven twins; `truncated` depends on the node's hint."""
     edges = _edges(request, twins)
     depths = {request.twin_id: 0} if request.twin_id in twins else {}
-    level, met = list(depths), list[TracedRelationship]()
+    level, followed = list(depths), list[TracedRelationship]()
     for depth in range(1, len(twins) + 2):
         leaving = [each for twin_id in level for each in edges.get(twin_id, ())]
-        met.extend(edge for _, edge in leaving)
+        followed.extend(edge for _, edge in leaving)
         within = not request.max_depth or depth <= request.max_depth
         level = sorted({end for end, _ in leaving} - depths.keys()) if within else []
         depths.update(dict.fromkeys(level, depth))
@@ -46,7 +46,7 @@ def walked(
             break
     return Trace(
         tuple(TracedTwin(twin_id, twins[twin_id].model, d) for twin_id, d in depths.items()),
-        tuple(e for e in met if e.source_id in depths and e.target_id in depths),
+        tuple(e for e in followed if e.source_id in depths and e.target_id in depths),
         hint.truncated or height < hint.height,
         height,
     )

@@ -1,4 +1,4 @@
-"""Streams that follow the chain and survive the loss of the node they read from."""
+"""Streams of blocks and updates that resume at another node when theirs fails."""
 
 import asyncio
 import math
@@ -21,23 +21,23 @@ Message = TypeVar("Message")
 Checked = TypeVar("Checked")
 
 _SERVED_SECONDS: Final = 5.0
-"""A stream that lasted longer was served, though a quiet chain may have sent nothing over it."""
+"""A stream that stays open this long counts as working, even if an idle chain sent nothing."""
 
 _SILENT_SECONDS: Final = 30.0
-"""After this long without a message the next node goes on with the stream. Mostly nothing happened,
-but a node may also keep back what did."""
+"""After this long without a message, the stream moves to the next node. Usually nothing has
+happened, but the node may also be withholding updates."""
 
 _WHOLE_BLOCK: Final = 2**32 - 1
-"""A cursor index behind every transaction a block can hold."""
+"""A cursor index after every transaction that a block can hold."""
 
 
 BlockStream = AsyncIterator[ledger_service_pb2.StreamBlocksResponse]
 
 Updates = tuple[Sequence[twin_service_pb2.TwinUpdate], Cursor]
-"""Updates, and the cursor from which the stream is resumed when it breaks after them."""
+"""Updates, and the cursor at which the stream resumes if it breaks after them."""
 
 Check = Callable[[twin_service_pb2.WatchResponse, Cursor], Awaitable[Updates]]
-"""Returns the updates of a message that came after a cursor; raises when they do not hold."""
+"""Checks a message that follows a cursor and returns its updates; raises if they are invalid."""
 
 
 async def unchecked(response: twin_service_pb2.WatchResponse, after: Cursor) -> Updates:
@@ -49,7 +49,7 @@ async def unchecked(response: twin_service_pb2.WatchResponse, after: Cursor) -> 
 async def watch(
     session: Session, twin_ids: Sequence[str], prefix: str, after: Cursor, check: Check
 ) -> AsyncGenerator[TwinUpdate, None]:
-    """Every update from a cursor on, in chain order, without gaps, without end."""
+    """Yields every update after a cursor, in chain order, without gaps and without end."""
     cursor = after
 
     def open_stream(node: RemoteNode) -> AsyncIterator[twin_service_pb2.WatchResponse]:
@@ -75,7 +75,7 @@ async def watch(
 async def blocks(
     session: Session, from_height: int, to_height: int | None
 ) -> AsyncGenerator[block_pb2.Block, None]:
-    """Blocks in order, each once; without `to_height` it follows the chain without end."""
+    """Yields blocks in order, each once; without `to_height` it follows the chain endlessly."""
     height = from_height
     if to_height is not None and height > to_height:
         return
@@ -96,7 +96,7 @@ async def blocks(
 
 
 def stream_blocks(node: RemoteNode, from_height: int, to_height: int | None) -> BlockStream:
-    """Asks one node for blocks."""
+    """Opens a stream of blocks at one node."""
     request = wire.request(
         ledger_service_pb2.StreamBlocksRequest, from_height=from_height, to_height=to_height
     )
@@ -104,24 +104,24 @@ def stream_blocks(node: RemoteNode, from_height: int, to_height: int | None) -> 
 
 
 def require_height(block: block_pb2.Block, height: int) -> None:
-    """Refuses another block than the one that is due, with ANSWER_UNPROVEN."""
-    found = BlockHeader.decode(block.header).height
-    if found != height:
-        raise LedgerError(Code.ANSWER_UNPROVEN, f"block {height} was due and {found} came")
+    """Raises ANSWER_UNPROVEN unless the block has the expected height."""
+    actual = BlockHeader.decode(block.header).height
+    if actual != height:
+        raise LedgerError(Code.ANSWER_UNPROVEN, f"block {height} was due and {actual} came")
 
 
 async def newest(session: Session) -> Cursor:
-    """The cursor behind the newest block."""
+    """Returns the cursor after the newest block."""
 
     async def attempt(node: RemoteNode, seconds: float) -> Cursor:
         request = ledger_service_pb2.GetHeadRequest()
-        return behind_block((await node.ledger.GetHead(request, timeout=seconds)).height)
+        return after_block((await node.ledger.GetHead(request, timeout=seconds)).height)
 
     return await session.read(attempt)
 
 
-def behind_block(height: int) -> Cursor:
-    """The cursor behind all transactions of a block."""
+def after_block(height: int) -> Cursor:
+    """Returns the cursor after all transactions of a block."""
     return Cursor(height, _WHOLE_BLOCK)
 
 
@@ -130,10 +130,10 @@ async def resuming(
     open_stream: Callable[[RemoteNode], AsyncIterator[Message]],
     check: Callable[[Message], Awaitable[Checked]],
 ) -> AsyncIterator[Checked]:
-    """Checked messages of a stream that is opened again, at the next node, whenever one fails.
+    """Yields checked messages from a stream, reopening it at the next node whenever it fails.
 
     Raises:
-        LedgerError: no node has served the stream for the client's timeout, or enough refuse.
+        LedgerError: no node served the stream within the client's timeout, or enough nodes refused.
     """
     pauses, refusals = Pauses(session.nodes), Refusals(session.nodes)
     deadline: Deadline | None = None
@@ -150,17 +150,17 @@ async def resuming(
                 deadline, quiet_since = None, time.monotonic()
             failure = LedgerError(Code.CONNECTION_LOST, f"{node.address} ended the stream")
         except TimeoutError:
-            # Whoever refuses a stream says so at once: this one only had nothing to tell.
+            # A refusal would have come at once, so this node merely had nothing to send.
             refusals.overrule(node)
             failure = LedgerError(Code.CONNECTION_LOST, f"{node.address} was silent")
-        except Exception as error:  # noqa: BLE001 - an answer may lead to anything
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
             end_if_cancelled()
             failure = from_answer(error, node.address)
         refusals.note(node, failure)
         if deadline is None or time.monotonic() - quiet_since > _SERVED_SECONDS:
             deadline = Deadline(session.timeout_seconds)
             pauses.reset()
-        session.nodes.leave(node)
+        session.nodes.demote(node)
         pause = pauses.next(failure)
         if pause >= deadline.remaining:
             raise failure
@@ -168,6 +168,6 @@ async def resuming(
 
 
 async def _next(stream: AsyncIterator[Message]) -> Message | None:
-    """The next message; None at the end of the stream, and for one that gRPC cannot read."""
+    """Returns the next message; None at the end of the stream, or if gRPC cannot parse it."""
     async with asyncio.timeout(_SILENT_SECONDS):
         return await anext(stream, None)

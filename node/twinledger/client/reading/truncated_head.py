@@ -1,9 +1,10 @@
-"""Why a node may be on another way than the head that a client keeps: a recovery cut that off.
+"""Detects that a recovery cut off the head that this client trusts.
 
-A node cannot tell it: it is asked from a size, and answers with its own history. So a client whose
-head is on no node's way has that node prove its newest head from genesis, and looks whether a
-quorum of the members opened an epoch that goes on from below. It learns why, and never goes on:
-what was certified is not given up because others did.
+A node cannot detect this: it is told only the head's size, and answers from its own history. So
+when a node's history does not extend the trusted head, the client has the node prove its newest
+head from genesis, and checks whether a quorum of the members opened an epoch that forks below the
+trusted head. The client reports this and never switches to the new epoch by itself: it does not
+abandon certified history just because others did.
 """
 
 import asyncio
@@ -24,62 +25,62 @@ from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _OTHER_BRANCH: Final = frozenset({Code.HEAD_CONFLICT, Code.PROOF_NOT_ANCHORED})
-"""What it looks like where the new epoch is as long as the head; while it is shorter, the node
-says HEIGHT_NOT_REACHED like any that is behind."""
+"""The errors that occur once the new epoch has reached the trusted head's size. Until then the node
+answers HEIGHT_NOT_REACHED, like any node that is behind."""
 
 
 @asynccontextmanager
 async def detecting_truncation(
-    node: RemoteNode, seconds: float, known: TrustState | None
+    node: RemoteNode, seconds: float, trust: TrustState | None
 ) -> AsyncIterator[None]:
-    """Around what a node is asked, and verified, from a head.
+    """Wraps a request for a proof that starts at a trusted head, and its verification.
 
     Args:
-        node: The node.
-        seconds: How long it may take together.
-        known: The head; None when the chain alone is known.
+        node: The node that is asked.
+        seconds: The time allowed for the request and for this check together.
+        trust: The trusted head; None if only the chain id is known.
 
     Raises:
-        LedgerError: PROOF_TRUNCATED in the place of what was raised inside, when that is why; all
-            else as it was.
+        LedgerError: PROOF_TRUNCATED instead of the error raised inside, if a recovery caused it.
+            All other errors pass unchanged.
     """
     deadline = Deadline(seconds)
     try:
         yield
     except (grpc.aio.AioRpcError, LedgerError) as error:
-        if known is None:
+        if trust is None:
             raise
-        found = await _truncation(node, deadline, known, _code(error, node))
-        if found is None:
+        truncation = await _find_truncation(node, deadline, trust, _code(error, node))
+        if truncation is None:
             raise
-        raise LedgerError(found.code, f"{node.address}: {found.detail}") from error
+        raise LedgerError(truncation.code, f"{node.address}: {truncation.detail}") from error
 
 
-async def _truncation(
-    node: RemoteNode, deadline: Deadline, known: TrustState, code: Code
+async def _find_truncation(
+    node: RemoteNode, deadline: Deadline, trust: TrustState, code: Code
 ) -> LedgerError | None:
     try:
         if code is Code.HEIGHT_NOT_REACHED:
-            if not await _is_of_later_epoch(node, deadline, known):
+            if not await _claims_later_epoch(node, deadline, trust):
                 return None
         elif code not in _OTHER_BRANCH:
             return None
         message = head_question().to_message(0)
         raw = (await node.ledger.Prove(message, timeout=deadline.remaining)).bundle
-        return await asyncio.to_thread(light_client.truncation, raw, known)
+        return await asyncio.to_thread(light_client.truncation, raw, trust)
     except grpc.aio.AioRpcError:
         end_if_cancelled()
         return None
     except LedgerError:
-        return None  # it proves nothing: what the client met first stands
+        return None  # the node proved nothing, so the original error applies
 
 
-async def _is_of_later_epoch(node: RemoteNode, deadline: Deadline, known: TrustState) -> bool:
-    """Whether a node says so; it is not believed, but asked for more."""
+async def _claims_later_epoch(node: RemoteNode, deadline: Deadline, trust: TrustState) -> bool:
+    """Returns whether the node claims a later epoch; the claim only prompts a request for proof."""
     answer = await node.ledger.GetHead(pb.GetHeadRequest(), timeout=deadline.remaining)
     if not answer.certificate:
         return False
-    return epoch_of(head_of(answer.certificate).origin) > known.consortium.epoch
+    return epoch_of(head_of(answer.certificate).origin) > trust.consortium.epoch
 
 
 def _code(error: grpc.aio.AioRpcError | LedgerError, node: RemoteNode) -> Code:

@@ -1,7 +1,8 @@
-"""Policies from proven state, and decisions from them by the function that nodes decide with.
+"""Reads policies from proven state, and explains them with the function that nodes decide with.
 
-A proof shows a whole policy. To who may not see every rule of it a node proves none: then, and only
-to an identity that is proven not to read everything, the node's own answer is what there is.
+A proof discloses a whole policy, so a node gives none to a caller who may not see every rule. The
+node's unproven answer is then used instead, but only if it is proven that the caller may not read
+everything.
 """
 
 from twinledger.client.connection.session import Session
@@ -20,15 +21,15 @@ from twinledger.twins.state_keys import twin_key
 async def policy(
     light: LightClient, twin_id: str, timeout_seconds: float | None
 ) -> TwinPolicy | None:
-    """A twin's policy, whole; None when this identity may not see all of it.
+    """Returns a twin's whole policy; None if this identity may not see all of it.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND.
     """
-    found = await _access(light, twin_id, timeout_seconds)
-    if found is None:
+    proven = await _access(light, twin_id, timeout_seconds)
+    if proven is None:
         return None
-    access, height, _ = found
+    access, height, _ = proven
     return TwinPolicy(access.owner, access.policy.rules, access.policy.sign_offs, False, height)
 
 
@@ -39,24 +40,24 @@ async def explanation(
     identity: str,
     timeout_seconds: float | None,
 ) -> Explanation | None:
-    """What an identity may do at a path; None when this one may not see the whole policy.
+    """Returns an identity's permissions at a path; None if the caller may not see all rules.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND.
     """
-    asked = names.identity(identity or _caller(light.session))
-    found = await _access(light, twin_id, timeout_seconds)
-    if found is None:
+    name = names.identity(identity or _caller(light.session))
+    proven = await _access(light, twin_id, timeout_seconds)
+    if proven is None:
         return None
-    access, height, consortium = found
+    access, height, consortium = proven
     path = read_path(path, consortium.limits.max_path_depth)
-    key = identities.identity_key(asked)
+    key = identities.identity_key(name)
     values, _ = await light.state([key], timeout_seconds, min_height=height)
     raw = values[key]
     if raw is None:
-        raise LedgerError(Code.IDENTITY_NOT_FOUND, asked)
-    who = identities.IdentityRecord.decode(asked, raw).within(consortium)
-    return Explanation(tuple(_decision(access, who, each, path) for each in Permission), height)
+        raise LedgerError(Code.IDENTITY_NOT_FOUND, name)
+    record = identities.IdentityRecord.decode(name, raw).within(consortium)
+    return Explanation(tuple(_decision(access, record, each, path) for each in Permission), height)
 
 
 def _caller(session: Session) -> str:
@@ -69,13 +70,13 @@ async def _access(
     checked = names.twin_id(twin_id)
     keys = [twin_key(checked), policy_key(checked), members.CONSORTIUM_KEY]
     try:
-        found, height = await light.state(keys, timeout_seconds)
+        values, height = await light.state(keys, timeout_seconds)
     except LedgerError as error:
         if error.code is not Code.ACCESS_DENIED:
             raise
-        await _require_hidden(light, timeout_seconds)
+        await _check_denial(light, timeout_seconds)
         return None
-    raw_twin, raw_policy, consortium = (found[key] for key in keys)
+    raw_twin, raw_policy, consortium = (values[key] for key in keys)
     if raw_twin is None:
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
     rules = NO_POLICY if raw_policy is None else Policy.decode(raw_policy)
@@ -87,10 +88,10 @@ async def _access(
 async def twin_version(
     light: LightClient, twin_id: str, timeout_seconds: float | None = None
 ) -> tuple[int, int]:
-    """The version of a twin, and the height it was proven at.
+    """Returns the version of a twin and the height at which it was proven.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, proven to whoever may read everything.
+        LedgerError: TWIN_NOT_FOUND, which is proven only to callers that may read everything.
     """
     checked = names.twin_id(twin_id)
     key = twin_key(checked)
@@ -99,7 +100,7 @@ async def twin_version(
     except LedgerError as error:
         if error.code is not Code.ACCESS_DENIED:
             raise
-        await _require_hidden(light, timeout_seconds)
+        await _check_denial(light, timeout_seconds)
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id) from None
     raw = values[key]
     if raw is None:
@@ -107,8 +108,8 @@ async def twin_version(
     return Twin.decode(checked, raw).version, height
 
 
-async def _require_hidden(light: LightClient, timeout_seconds: float | None) -> None:
-    """A node that denies everything to one from whom nothing is hidden has something to hide."""
+async def _check_denial(light: LightClient, timeout_seconds: float | None) -> None:
+    """Raises ANSWER_UNPROVEN if the caller may read everything, since the denial is then a lie."""
     name = names.identity(_caller(light.session))
     key = identities.identity_key(name)
     raw = (await light.state([key], timeout_seconds))[0][key]
@@ -117,12 +118,12 @@ async def _require_hidden(light: LightClient, timeout_seconds: float | None) -> 
 
 
 def _decision(
-    access: Access, who: identities.IdentityRecord, permission: Permission, path: str
+    access: Access, identity: identities.IdentityRecord, permission: Permission, path: str
 ) -> AccessDecision:
-    decision = access.decide(who, permission, path)
+    decision = access.decide(identity, permission, path)
     return AccessDecision(
         permission,
-        decision.allowed and not who.revoked,
+        decision.allowed and not identity.revoked,
         decision.ground,
         decision.rule,
         tuple(access.sign_offs(permission, path)),

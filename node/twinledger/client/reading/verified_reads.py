@@ -1,11 +1,12 @@
 """Reads whose answers are proven: the client's default.
 
-Every answer is as of a certified head that contains what this client itself was told. Each thing
-that is returned was proven. That nothing was left out is proven of a twin, a block, the consortium
-and the proposals; of lists, traces and watches it is not: a node can leave twins, identities or
-updates out, but not make any up. Which twins are in a list or a trace is asked first, as a hint;
-what they are is proven then. While certification waits, the hint is newer than the proof, and only
-what both have is returned.
+Every answer is proven under a certified head that includes the writes acknowledged to this client.
+Completeness is proven for a twin, a block, the consortium and the proposals, but not for lists,
+traces and watches: there a node can omit twins, identities or updates, but cannot invent any.
+
+For a list or a trace, the node's plain answer is fetched first as a hint, and its items are then
+proven. While certification lags, the hint is newer than the proof, and only items in both are
+returned.
 """
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
@@ -48,15 +49,15 @@ from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
-Found = TypeVar("Found")
+Answer = TypeVar("Answer")
 
 _FIRST_SECONDS = 4.0
-"""How long members wait for the first certified head of all; connecting has waited as long."""
-_WAITS = "cannot be proven while certification waits; commands show it with --unverified"
+"""How long to wait for the chain's very first certified head; `connect` waited as long."""
+_UNPROVABLE = "cannot be proven while certification waits; commands show it with --unverified"
 
 
 class VerifiedReads:
-    """What nodes prove."""
+    """Reads that verify every answer with the light client."""
 
     def __init__(self, session: Session, light: LightClient) -> None:
         self._session = session
@@ -69,41 +70,41 @@ class VerifiedReads:
         return self._light.uncertified_height
 
     async def twin(self, twin_id: str, timeout_seconds: float | None) -> Twin:
-        """A twin, or what this identity may read of it.
+        """Returns a twin, or the part of it that this identity may read.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND, proven to whoever may read everything.
+            LedgerError: TWIN_NOT_FOUND, which is proven only to callers that may read everything.
         """
         for _ in range(2):
             try:
-                found = await self._light.ask(proofs.readable_twin(twin_id), timeout_seconds)
-                return twin_of(found.claim, found.height)
+                answer = await self._light.ask(proofs.readable_twin(twin_id), timeout_seconds)
+                return twin_of(answer.claim, answer.height)
             except LedgerError as error:
                 if error.code is not Code.TWIN_NOT_FOUND:
                     raise
-            # This raises the same, with a proof. Otherwise the twin may have been created just now.
+            # Raises the same error with a proof, unless the twin was created just now.
             await verified_access.twin_version(self._light, twin_id, timeout_seconds)
         raise LedgerError(Code.ANSWER_UNPROVEN, f"{twin_id} exists, and its content is refused")
 
     async def twins(self, request: twin_service_pb2.ListTwinsRequest) -> AsyncGenerator[Twin, None]:
-        """Twins without properties and relationships; each is proven, that they are all is not."""
+        """Yields proven twins without properties and relationships; completeness is not proven."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[Twin], str]:
             page = await node.twins.ListTwins(request, timeout=seconds)
-            ids, following = [each.twin_id for each in page.twins], page.next_after_id
-            _check_ascending(request.after_id, ids, following)
-            # Where the next page begins there is a twin, too: so pages come to an end.
-            wanted = dict.fromkeys([*ids, following] if following else ids, ())
+            ids, next_id = [each.twin_id for each in page.twins], page.next_after_id
+            _check_ascending(request.after_id, ids, next_id)
+            # The next page's start must be an existing twin too, or pages could go on forever.
+            wanted = dict.fromkeys([*ids, next_id] if next_id else ids, ())
             if not wanted:
                 return (), ""
-            found = await self._light.ask(proofs.parts(wanted), seconds, hint_height=page.height)
-            twins = twins_of(found.claim, found.height)
-            if following and following not in twins:
-                if found.height >= page.height:
-                    detail = f"the page ends at {following}: no twin"
+            answer = await self._light.ask(proofs.parts(wanted), seconds, hint_height=page.height)
+            twins = twins_of(answer.claim, answer.height)
+            if next_id and next_id not in twins:
+                if answer.height >= page.height:
+                    detail = f"the page ends at {next_id}: no twin"
                     raise LedgerError(Code.ANSWER_UNPROVEN, detail)
-                following = _last_certified([each for each in ids if each in twins])
-            return [twins[each] for each in ids if each in twins], following
+                next_id = _last_certified([each for each in ids if each in twins])
+            return [twins[each] for each in ids if each in twins], next_id
 
         while True:
             twins, request.after_id = await self._session.read(attempt)
@@ -116,13 +117,13 @@ class VerifiedReads:
     def history(
         self, request: twin_service_pb2.GetHistoryRequest
     ) -> AsyncGenerator[TwinUpdate, None]:
-        """A twin's updates, up to the version that is proven when it is asked."""
+        """Yields a twin's updates, up to its proven version at the time of the call."""
         return verified_streams.history(self._light, request)
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None
     ) -> Trace:
-        """What lies up or down the relationships; each is proven, that they are all is not."""
+        """Returns a trace of proven twins and relationships; completeness is not proven."""
 
         async def attempt(node: RemoteNode, seconds: float) -> Trace:
             hint = Trace.from_message(await node.twins.Trace(request, timeout=seconds))
@@ -140,27 +141,27 @@ class VerifiedReads:
             wanted: dict[str, list[str]] = {}
             for twin_id, key in keys[start : start + KEYS_PER_QUESTION]:
                 wanted.setdefault(twin_id, []).extend([key] if key else [])
-            found = await self._light.ask(
+            answer = await self._light.ask(
                 proofs.parts(wanted), seconds, min_height=height, hint_height=hint.height
             )
-            height = found.height
-            proven_trace.merge(twins, found.claim, height)
+            height = answer.height
+            proven_trace.merge(twins, answer.claim, height)
         if request.twin_id not in twins:
             if height < hint.height:  # it may not be certified yet
                 await verified_access.twin_version(self._light, request.twin_id, seconds)
             raise LedgerError(Code.ANSWER_UNPROVEN, f"no trace of {request.twin_id}")
-        return proven_trace.walked(request, twins, hint, height)
+        return proven_trace.walk(request, twins, hint, height)
 
     def watch(
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
     ) -> AsyncGenerator[TwinUpdate, None]:
-        """Updates as they are certified; each is proven, that they are all is not."""
+        """Yields proven updates as they are certified; completeness is not proven."""
         return verified_streams.watch(self._light, twin_ids, prefix, after)
 
     async def transaction(
         self, transaction_id: bytes, timeout_seconds: float | None
     ) -> TransactionStatus:
-        """What is known of a transaction; a receipt is proven, that there is none is not."""
+        """Returns a transaction's status; a receipt is proven, but its absence is not."""
         return await get_transaction(
             self._session, transaction_id, timeout_seconds, self.prove_receipt
         )
@@ -168,99 +169,103 @@ class VerifiedReads:
     async def prove_receipt(
         self, status: TransactionStatus, timeout_seconds: float | None
     ) -> TransactionStatus:
-        """What a node has told of a transaction, with its receipt proven once it is certified.
+        """Waits until the status's receipt is certified, proves it, and returns the new status.
 
         Raises:
-            LedgerError: ANSWER_UNPROVEN when another receipt is proven than the one told.
+            LedgerError: ANSWER_UNPROVEN if the proven receipt differs from the reported one.
         """
-        told = status.receipt
-        if told is None:
+        receipt = status.receipt
+        if receipt is None:
             return status
         question = proofs.transaction(status.transaction_id)
-        found = await self._light.ask(question, timeout_seconds, min_height=told.height, now=False)
-        check_receipt(found.claim, told)
-        stage = Stage.CERTIFIED if told.committed else Stage.REJECTED
-        return TransactionStatus(status.transaction_id, stage, told)
+        answer = await self._light.ask(
+            question, timeout_seconds, min_height=receipt.height, at_head=False
+        )
+        check_receipt(answer.claim, receipt)
+        stage = Stage.CERTIFIED if receipt.committed else Stage.REJECTED
+        return TransactionStatus(status.transaction_id, stage, receipt)
 
     async def block(self, height: int, timeout_seconds: float | None) -> Block:
-        """A block, whole."""
+        """Returns a whole block."""
         if height > self._light.certified_height and height > (
             newest := await self._light.height()
         ):
             detail = f"the newest certified height is {newest}"
             raise LedgerError(Code.BLOCK_NOT_FOUND, detail)
-        found = block_of(
-            (await self._light.ask(proofs.block(height), timeout_seconds, now=False)).claim
+        proven = block_of(
+            (await self._light.ask(proofs.block(height), timeout_seconds, at_head=False)).claim
         )
-        if all(receipt.committed for receipt in found.receipts):
-            return found
+        if all(receipt.committed for receipt in proven.receipts):
+            return proven
 
         async def attempt(node: RemoteNode, seconds: float) -> Block:
-            # Why the others had no effect is the node's word: no hash covers it.
-            answered = await read_block(node, seconds, height)
-            if answered.receipts != found.receipts:
+            # No hash covers the reasons for refusals, so they come from the node unproven.
+            reported = await read_block(node, seconds, height)
+            if reported.receipts != proven.receipts:
                 raise LedgerError(Code.ANSWER_UNPROVEN, f"block {height} has other receipts")
-            return replace(found, refusals=answered.refusals)
+            return replace(proven, refusals=reported.refusals)
 
         return await self._session.read(attempt, timeout_seconds)
 
     def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block, None]:
-        """Blocks in order, each once it is certified."""
+        """Yields blocks in order, each once it is certified."""
         return verified_streams.blocks(self._light, from_height, to_height)
 
     async def head(self, timeout_seconds: float | None) -> Head:
-        """The newest certified block."""
-        found = await self._light.ask(proofs.head(), timeout_seconds)
-        raw, chain_id = found.claim.block.header, self._session.chain_id
-        return Head(chain_id, found.header, header_hash(raw), found.certificate, found.height)
+        """Returns the newest certified block."""
+        answer = await self._light.ask(proofs.head(), timeout_seconds)
+        raw, chain_id = answer.claim.block.header, self._session.chain_id
+        return Head(chain_id, answer.header, header_hash(raw), answer.certificate, answer.height)
 
     async def policy(self, twin_id: str, timeout_seconds: float | None) -> TwinPolicy:
-        """A twin's policy; the node's word where this identity may not see all of it."""
-        found = await verified_access.policy(self._light, twin_id, timeout_seconds)
-        return found or await self._plain.policy(twin_id, timeout_seconds)
+        """Returns a twin's policy; it is unproven if this identity may not see all of it."""
+        proven = await verified_access.policy(self._light, twin_id, timeout_seconds)
+        return proven or await self._plain.policy(twin_id, timeout_seconds)
 
     async def explanation(
         self, twin_id: str, path: str, identity: str, timeout_seconds: float | None
     ) -> Explanation:
-        """Which rule decides; the node's word where this identity may not see all rules."""
-        found = await verified_access.explanation(
+        """Explains access; the result is unproven if this identity may not see all rules."""
+        proven = await verified_access.explanation(
             self._light, twin_id, path, identity, timeout_seconds
         )
-        return found or await self._plain.explanation(twin_id, path, identity, timeout_seconds)
+        return proven or await self._plain.explanation(twin_id, path, identity, timeout_seconds)
 
     async def _uncertified(
         self,
-        read: Callable[[RemoteNode, float], Awaitable[tuple[int, Found]]],
+        read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]],
         timeout_seconds: float | None,
-    ) -> ReportedAnswer[Found] | None:
-        """What members' nodes agree on above the newest certified head, while certification waits.
+    ) -> ReportedAnswer[Answer] | None:
+        """Returns the answer that members' nodes agree on above the newest certified head.
 
-        It is None when nothing lies there. Raises NOT_AGREED.
+        Returns None if no uncertified blocks are outstanding. Raises NOT_AGREED.
         """
-        if self._light.standing is None and (found := await self._first(read, timeout_seconds)):
-            return found
-        standing = await self._light.fresh(0, timeout_seconds, seen=False)
-        wanted = self._session.seen.height
-        if wanted >= standing.size:
-            # What this client has seen since may be certified by now, or not for long. Only a node
-            # that has executed it can tell.
+        if self._light.trust is None and (
+            answer := await self._before_first_head(read, timeout_seconds)
+        ):
+            return answer
+        trust = await self._light.fresh(0, timeout_seconds, seen=False)
+        seen_height = self._session.seen.height
+        if seen_height >= trust.size:
+            # The height that this client has seen may be certified by now, or not for a long time.
+            # Only a node that has executed it knows which.
             await self._session.await_seen(timeout_seconds)
-            standing = await self._light.fresh(0, timeout_seconds, seen=False, anew=True)
-        # One node may deny that anything waits.
-        if max(self.uncertified_height, min(wanted, self._session.seen.height)) < standing.size:
+            trust = await self._light.fresh(0, timeout_seconds, seen=False, refetch=True)
+        # A single node may deny that anything is uncertified, so the seen height counts too.
+        if max(self.uncertified_height, min(seen_height, self._session.seen.height)) < trust.size:
             return None
-        members = len(standing.consortium.members)
-        found = await agreed(self._session, members, read, timeout_seconds)
-        return found if found.height >= standing.size else None
+        members = len(trust.consortium.members)
+        answer = await agreed(self._session, members, read, timeout_seconds)
+        return answer if answer.height >= trust.size else None
 
-    async def _first(
+    async def _before_first_head(
         self,
-        read: Callable[[RemoteNode, float], Awaitable[tuple[int, Found]]],
+        read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]],
         timeout_seconds: float | None,
-    ) -> ReportedAnswer[Found] | None:
-        """The same where nothing was ever certified: some founders' nodes are not up yet.
+    ) -> ReportedAnswer[Answer] | None:
+        """Does the same before the first certified head, while some founders' nodes are not up.
 
-        It is None when a node proves a head, or may only be slow to. Raises NOT_AGREED.
+        Returns None if a node proves a head, or may merely be slow to. Raises NOT_AGREED.
         """
         try:
             await self._light.fresh(0, _FIRST_SECONDS, seen=False)
@@ -284,24 +289,24 @@ class VerifiedReads:
         """Returns the certified consortium or, if allowed, a newer one that nodes agree on."""
 
         async def read(node: RemoteNode, seconds: float) -> tuple[int, ConsortiumState]:
-            found = await read_consortium(node, seconds)
-            return found.height, found
+            state = await read_consortium(node, seconds)
+            return state.height, state
 
-        if allow_uncertified and (as_said := await self._uncertified(read, timeout_seconds)):
-            return replace(as_said.answer, height=as_said.height, reported_by=as_said.nodes)
+        if allow_uncertified and (reported := await self._uncertified(read, timeout_seconds)):
+            return replace(reported.answer, height=reported.height, reported_by=reported.nodes)
         keys = [members.CONSORTIUM_KEY, PROTOCOL_KEY]
-        found, height = await self._light.state(keys, timeout_seconds)
-        raw = found[PROTOCOL_KEY]
+        state, height = await self._light.state(keys, timeout_seconds)
+        raw = state[PROTOCOL_KEY]
         protocol = GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
-        record = members.Consortium.decode(found[members.CONSORTIUM_KEY] or b"")
+        record = members.Consortium.decode(state[members.CONSORTIUM_KEY] or b"")
         return ConsortiumState(record, protocol, height)
 
     async def proposals(self, timeout_seconds: float | None) -> list[Proposal]:
-        """The newest proposals, each and that there are no newer ones; else as nodes agree."""
-        if as_said := await self._uncertified(read_proposals, timeout_seconds):
-            return as_said.answer
-        found, height = await self._light.state([COUNT_KEY], timeout_seconds)
-        raw = found[COUNT_KEY]
+        """Returns the newest proposals, proven to be the newest, or else as nodes agree."""
+        if reported := await self._uncertified(read_proposals, timeout_seconds):
+            return reported.answer
+        values, height = await self._light.state([COUNT_KEY], timeout_seconds)
+        raw = values[COUNT_KEY]
         newest = proposal_count(raw)
         numbers = range(newest, max(0, newest - PROPOSALS_MAX), -1)
         keys = {number: proposal_key(number) for number in numbers}
@@ -311,23 +316,23 @@ class VerifiedReads:
     async def identities(
         self, request: consortium_service_pb2.ListIdentitiesRequest
     ) -> AsyncGenerator[IdentityRecord, None]:
-        """Identities; each is proven, that they are all is not."""
+        """Yields proven identities; completeness is not proven."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[IdentityRecord], str]:
             page = await node.consortium.ListIdentities(request, timeout=seconds)
-            names, following = [each.identity for each in page.identities], page.next_after_identity
-            _check_ascending(request.after_identity, names, following)
-            if following and following not in names:
-                # Names that nobody has go on for ever.
-                raise LedgerError(Code.ANSWER_UNPROVEN, f"the page ends at {following}, unlisted")
+            names, next_name = [each.identity for each in page.identities], page.next_after_identity
+            _check_ascending(request.after_identity, names, next_name)
+            if next_name and next_name not in names:
+                # With invented names, pages could go on forever.
+                raise LedgerError(Code.ANSWER_UNPROVEN, f"the page ends at {next_name}, unlisted")
             proven = await self._identities(names, page.height, seconds)
-            if following:
-                following = _last_certified([each.identity for each in proven])
-            return proven, following
+            if next_name:
+                next_name = _last_certified([each.identity for each in proven])
+            return proven, next_name
 
         while True:
-            found, request.after_identity = await self._session.read(attempt)
-            for each in found:
+            records, request.after_identity = await self._session.read(attempt)
+            for each in records:
                 if not request.member or each.identity.startswith(f"{request.member}/"):
                     yield each
             if not request.after_identity:
@@ -341,12 +346,12 @@ class VerifiedReads:
         try:
             values, certified = await self._light.state(wanted, seconds, hint_height=height)
         except LedgerError as error:
-            # That a name is not there yet is proven only to those who may read everything.
+            # The absence of a name is proven only to callers that may read everything.
             if error.code is Code.ACCESS_DENIED and self.uncertified_height:
-                raise LedgerError(Code.ANSWER_UNPROVEN, f"the list {_WAITS}") from error
+                raise LedgerError(Code.ANSWER_UNPROVEN, f"the list {_UNPROVABLE}") from error
             raise
         consortium = members.Consortium.decode(values[members.CONSORTIUM_KEY] or b"")
-        found = list[IdentityRecord]()
+        records = list[IdentityRecord]()
         for name, key in keys.items():
             raw = values[key]
             if raw is None and certified < height:
@@ -354,8 +359,8 @@ class VerifiedReads:
             if raw is None:
                 raise LedgerError(Code.ANSWER_UNPROVEN, f"it lists {name}, which is not there")
             record = IdentityRecord.decode(IdentityName(name), raw)
-            found.append(record.within(consortium))
-        return found
+            records.append(record.within(consortium))
+        return records
 
 
 Reads: TypeAlias = VerifiedReads | PlainReads
@@ -372,16 +377,16 @@ def _matches(twin: Twin, request: twin_service_pb2.ListTwinsRequest) -> bool:
 
 
 def _last_certified(names: Sequence[str]) -> str:
-    """Returns where the next page begins: after a name that is proven, so that pages end."""
+    """Returns the start of the next page: a proven name, so that paging must end."""
     if not names:
-        raise LedgerError(Code.ANSWER_UNPROVEN, f"a whole page of the list {_WAITS}")
+        raise LedgerError(Code.ANSWER_UNPROVEN, f"a whole page of the list {_UNPROVABLE}")
     return names[-1]
 
 
-def _check_ascending(after: str, found: Sequence[str], following: str) -> None:
-    """A page that goes back would be read for ever, or tell a thing twice."""
-    order = [text.encode() for text in (after, *found)]
+def _check_ascending(after: str, names: Sequence[str], next_start: str) -> None:
+    """Raises if a page goes backwards, which would repeat items or never end."""
+    order = [text.encode() for text in (after, *names)]
     if any(one >= other for one, other in pairwise(order)):
         raise LedgerError(Code.ANSWER_UNPROVEN, "a page is not in order")
-    if following and (following == after or following.encode() < order[-1]):
+    if next_start and (next_start == after or next_start.encode() < order[-1]):
         raise LedgerError(Code.ANSWER_UNPROVEN, "the next page does not lie behind this one")

@@ -1,7 +1,7 @@
-"""Blocks, histories and watches whose items are proven: plain streams say what to look at.
+"""Proven streams of blocks, histories and watches; the plain streams indicate what to prove.
 
-Blocks are linked by their hashes, so one proof serves a run of them. Updates are proven by the
-transactions that made them and their receipts, a page or a block at a time.
+Blocks are linked by their hashes, so one proof covers a run of them. Updates are proven by their
+transactions and receipts, one page or one block at a time.
 """
 
 from collections.abc import AsyncGenerator, Mapping, Sequence
@@ -28,7 +28,7 @@ from twinledger.v1 import ledger_service_pb2 as pb
 
 _RUN_BLOCKS: Final = 64
 _RUN_BYTES: Final = 8 << 20
-"""Blocks that wait for one proof together, at most."""
+"""The limits of a run of blocks that share one proof."""
 
 Updates = Sequence[twin_service_pb2.TwinUpdate]
 
@@ -36,12 +36,12 @@ Updates = Sequence[twin_service_pb2.TwinUpdate]
 async def blocks(
     light: LightClient, from_height: int, to_height: int | None
 ) -> AsyncGenerator[Block, None]:
-    """Blocks in order, each proven under a later head."""
+    """Yields blocks in order, each proven under a head that covers it."""
     due, parent, size, certified = from_height, b"", 0, -1
     run: list[block_pb2.Block] = []
 
     def open_stream(node: RemoteNode) -> streams.BlockStream:
-        # What the node before has not proven is asked again.
+        # Blocks that the previous node left unproven are requested again.
         run.clear()
         return streams.stream_blocks(node, due, to_height)
 
@@ -71,7 +71,7 @@ async def blocks(
 
 
 def _require_linked(message: block_pb2.Block, parent: bytes) -> None:
-    """Refuses a block that does not fit together, or does not follow `parent`, if there is one."""
+    """Raises unless the block matches its header's roots and follows `parent`, if there is one."""
     header = BlockHeader.decode(message.header)
     if parent and header.parent_hash != parent:
         raise _unproven(f"block {header.height} does not follow the one before it")
@@ -83,33 +83,33 @@ def _require_linked(message: block_pb2.Block, parent: bytes) -> None:
 
 async def _prove_last(light: LightClient, height: int, header: bytes) -> None:
     question = proofs.block_transactions(height)
-    found = await light.ask(question, min_height=height, now=False)
-    if found.claim.blocks[0].block.header != header:
+    answer = await light.ask(question, min_height=height, at_head=False)
+    if answer.claim.blocks[0].block.header != header:
         raise _unproven(f"the certified block of height {height} is another one")
 
 
 async def history(
     light: LightClient, request: twin_service_pb2.GetHistoryRequest
 ) -> AsyncGenerator[TwinUpdate, None]:
-    """A twin's updates, versions ascending without a gap, up to the proven version."""
+    """Yields a twin's updates in order and without gaps, up to its proven version."""
     version, height = await twin_version(light, request.twin_id)
-    # Whichever node tells the pages, it must have come so far.
+    # Any node that serves the pages must have reached this height.
     light.session.seen.prove(height)
 
     async def attempt(node: RemoteNode, seconds: float) -> list[twin_service_pb2.TwinUpdate]:
         page = (await node.twins.GetHistory(request, timeout=seconds)).updates
-        told = [each for each in page if each.version <= version]
+        reported = [each for each in page if each.version <= version]
         question = proofs.updates(
             request.twin_id,
             after_version=request.after_version,
-            page_size=max(1, len(told)),
+            page_size=max(1, len(reported)),
         )
-        proven = transactions_of((await light.ask(question, seconds, now=False)).claim)
-        shown = _contiguous(request, told, proven)
-        if not shown:
-            said = f"{request.twin_id} has version {version}, and no update above"
-            raise _unproven(f"{said} {request.after_version} is shown")
-        return shown
+        proven = transactions_of((await light.ask(question, seconds, at_head=False)).claim)
+        updates = _contiguous(request, reported, proven)
+        if not updates:
+            detail = f"{request.twin_id} has version {version}, and no update above"
+            raise _unproven(f"{detail} {request.after_version} is shown")
+        return updates
 
     while request.after_version < version:
         for each in await light.session.read(attempt):
@@ -119,19 +119,19 @@ async def history(
 
 def _contiguous(
     request: twin_service_pb2.GetHistoryRequest,
-    told: Updates,
+    reported: Updates,
     proven: Mapping[bytes, ProvenTransaction],
 ) -> list[twin_service_pb2.TwinUpdate]:
-    """As many updates as the page of proofs reaches, each proven or withheld."""
-    shown = list[twin_service_pb2.TwinUpdate]()
-    for version, each in enumerate(told, request.after_version + 1):
+    """Returns the leading updates that the page of proofs covers, each proven or withheld."""
+    updates = list[twin_service_pb2.TwinUpdate]()
+    for version, each in enumerate(reported, request.after_version + 1):
         if (each.twin_id, each.version) != (request.twin_id, version):
             raise _unproven(f"update {version} of {request.twin_id} is missing")
-        if not each.withheld and each.origin.transaction_id not in proven and shown:
-            # The page of proofs ended early, or it is hidden: the next page begins with it.
+        if not each.withheld and each.origin.transaction_id not in proven and updates:
+            # The proofs ended early, or this update is hidden: the next page starts with it.
             break
-        shown.append(proven_update(each, proven))
-    return shown
+        updates.append(proven_update(each, proven))
+    return updates
 
 
 async def watch(
@@ -140,37 +140,37 @@ async def watch(
     prefix: str,
     after: Cursor | None,
 ) -> AsyncGenerator[TwinUpdate, None]:
-    """Updates of some twins, or of all, in chain order, each proven."""
+    """Yields the proven updates of some twins, or of all, in chain order."""
 
     async def checked(
         response: twin_service_pb2.WatchResponse, previous: Cursor
     ) -> streams.Updates:
         updates, cursor = await streams.unchecked(response, previous)
         if not updates:
-            # With a cursor far ahead a node could make the stream of every other one silent.
-            certified = streams.behind_block(light.certified_height)
+            # With a cursor far ahead, one node could silence the streams of all others.
+            certified = streams.after_block(light.certified_height)
             return (), max(previous, min(cursor, certified))
         height = _height_of(updates, previous)
         for each in updates:
-            asked = each.twin_id in twin_ids or each.twin_id.startswith(prefix or "\0")
-            if not asked and (twin_ids or prefix):
+            is_watched = each.twin_id in twin_ids or each.twin_id.startswith(prefix or "\0")
+            if not is_watched and (twin_ids or prefix):
                 raise _unproven(f"it was not asked for {each.twin_id}")
         indexes = {each.origin.cursor.index for each in updates}
         question = proofs.block_transactions(height, indexes)
-        found = await light.ask(question, min_height=height, now=False)
-        proven = transactions_of(found.claim)
-        return [proven_update(each, proven) for each in updates], streams.behind_block(height)
+        answer = await light.ask(question, min_height=height, at_head=False)
+        proven = transactions_of(answer.claim)
+        return [proven_update(each, proven) for each in updates], streams.after_block(height)
 
-    begin = after or streams.behind_block(await light.height())
+    begin = after or streams.after_block(await light.height())
     async for update in streams.watch(light.session, twin_ids, prefix, begin, checked):
         yield update
 
 
-def _height_of(told: Updates, place: Cursor) -> int:
-    """The block of updates that come together."""
-    cursors = [Cursor.from_message(each.origin.cursor) for each in told]
+def _height_of(updates: Updates, previous: Cursor) -> int:
+    """Returns the one block of a message's updates; raises if they are out of order."""
+    cursors = [Cursor.from_message(each.origin.cursor) for each in updates]
     heights = {cursor.height for cursor in cursors}
-    if len(heights) != 1 or cursors != sorted(cursors) or cursors[0] <= place:
+    if len(heights) != 1 or cursors != sorted(cursors) or cursors[0] <= previous:
         raise _unproven("the updates are not in order")
     return heights.pop()
 

@@ -14,14 +14,14 @@ _WIDEST_LIMITS: Final = Limits(**{name: highest for name, (_, highest) in RANGES
 
 @dataclass(frozen=True, slots=True)
 class TwinPolicy:
-    """Who may do what to a twin, beside the default rules.
+    """A twin's own access rules and sign-offs, which apply in addition to the default rules.
 
     Attributes:
         owner: The member that owns the twin.
-        rules: In the order of path, subject and effect.
-        sign_offs: In the order of path.
-        partial: Whether there is more, which the caller may not see.
-        height: The height it was read at.
+        rules: Ordered by path, subject and effect.
+        sign_offs: Ordered by path.
+        partial: Whether the policy has further entries that the caller may not see.
+        height: The height at which it was read.
     """
 
     owner: str
@@ -32,7 +32,7 @@ class TwinPolicy:
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.GetAccessResponse) -> "TwinPolicy":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         return cls(
             message.owner,
             tuple(read_rule(each, _WIDEST_LIMITS) for each in message.rules),
@@ -44,14 +44,14 @@ class TwinPolicy:
 
 @dataclass(frozen=True, slots=True)
 class AccessDecision:
-    """Whether one thing may be done at a path, and why.
+    """The decision on one permission at a path, with its reason.
 
     Attributes:
-        permission: What would be done.
-        allowed: Whether it may be done.
-        ground: What that rests on.
-        rule: The rule that decides; None when none does.
-        sign_offs: The sign-offs that it takes besides.
+        permission: The permission in question.
+        allowed: Whether the identity has it.
+        ground: The reason for the decision.
+        rule: The deciding rule; None if no rule decides.
+        sign_offs: The sign-offs that are required in addition.
     """
 
     permission: Permission
@@ -62,7 +62,7 @@ class AccessDecision:
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.AccessDecision) -> "AccessDecision":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         permission = access_pb2.Permission.Name(message.permission).removeprefix("PERMISSION_")
         ground = twin_service_pb2.Ground.Name(message.ground).removeprefix("GROUND_")
         return cls(
@@ -76,11 +76,11 @@ class AccessDecision:
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """What an identity may do at a path of a twin, one decision for each permission.
+    """An identity's access at a path of a twin: one decision for each permission.
 
     Attributes:
         decisions: In the order of the permissions.
-        height: The height they hold at.
+        height: The height at which they apply.
     """
 
     decisions: tuple[AccessDecision, ...]
@@ -88,6 +88,6 @@ class Explanation:
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.ExplainAccessResponse) -> "Explanation":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         decisions = tuple(AccessDecision.from_message(each) for each in message.decisions)
         return cls(decisions, message.height)

@@ -1,4 +1,4 @@
-"""Blocks, heads and nodes as a node tells them."""
+"""Blocks, heads and the status of nodes, as reads return them."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,16 +16,16 @@ from twinledger.v1 import block_pb2, ledger_service_pb2, operator_service_pb2, t
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A block; every byte string is what was hashed.
+    """A block; its byte strings are exactly those that were hashed.
 
     Attributes:
         header: The decoded header.
-        header_hash: The hash that names the block, computed here from its bytes.
-        header_bytes: The header as it travelled.
-        kind: BLOCK or CONFIGURATION; None in a block that was proven: no header tells it.
+        header_hash: The hash that identifies the block, computed locally.
+        header_bytes: The encoded header, as received.
+        kind: BLOCK or CONFIGURATION; None in a proven block, because the header does not record it.
         transactions: Serialized SignedTransactions, in order.
         receipts: Their receipts, in order.
-        refusals: Why some had no effect, as the node says: no proof covers it.
+        refusals: The node's reasons why some had no effect; no proof covers them.
     """
 
     header: BlockHeader
@@ -43,19 +43,19 @@ class Block:
 
     @property
     def end(self) -> Cursor:
-        """The place after its last transaction."""
+        """The cursor after its last transaction."""
         return Cursor(self.height, max(0, len(self.transactions) - 1))
 
     def refusal(self, index: int) -> Refusal | None:
-        """Why a transaction had no effect, as the node says; None when it had one."""
+        """Returns the node's reason why a transaction had no effect; None if it had one."""
         return next((each for each in self.refusals if each.index == index), None)
 
     @classmethod
     def from_message(cls, message: block_pb2.Block, *, proven: bool = False) -> "Block":
-        """Reads it from the wire; `proven` leaves out what no proof shows.
+        """Converts the protobuf message; with `proven` it omits the kind, which no proof covers.
 
         Raises:
-            LedgerError: MALFORMED when header or receipts are not of a format we know.
+            LedgerError: MALFORMED if the header or a receipt has an unknown format.
         """
         receipts = tuple(Receipt.decode(raw) for raw in message.receipts)
         return cls(
@@ -70,7 +70,7 @@ class Block:
 
 
 def refusals_of(message: block_pb2.Block, receipts: Sequence[Receipt]) -> tuple[Refusal, ...]:
-    """Why a node says that transactions of a block had no effect; nothing of those that had one."""
+    """Returns the node's refusals, ignoring any that concern a committed transaction."""
     return tuple(
         Refusal(
             each.index,
@@ -87,7 +87,7 @@ def _kind_of(message: block_pb2.Block) -> str:
 
 
 def body_of(raw: bytes) -> tuple[TransactionId, transaction_pb2.TransactionBody] | None:
-    """The id and the body of a transaction in a block; None for bytes that are none.
+    """Returns the id and body of a transaction in a block; None if the bytes are malformed.
 
     A faulty leader can put anything into a block; execution gives it a receipt and no effect.
     """
@@ -101,15 +101,15 @@ def body_of(raw: bytes) -> tuple[TransactionId, transaction_pb2.TransactionBody]
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """The newest block that a node has executed; where reads are verified, that is certified.
+    """The newest block that a node has executed or, with verified reads, the newest certified one.
 
     Attributes:
-        chain_id: The chain, 32 bytes.
+        chain_id: The chain's id, 32 bytes.
         header: The block's header.
-        header_hash: Its hash, computed here.
-        certificate: The newest certificate of the node, a signed note; empty while it has none.
-            Unless reads are verified nothing of it is checked.
-        certified_height: The height that the certificate is of; None without one.
+        header_hash: Its hash, computed locally.
+        certificate: The node's newest certificate, a signed note; empty if it has none. It is
+            checked only if reads are verified.
+        certified_height: The height that the certificate covers; None without a certificate.
     """
 
     chain_id: bytes
@@ -125,7 +125,7 @@ class Head:
 
     @classmethod
     def from_message(cls, message: ledger_service_pb2.GetHeadResponse) -> "Head":
-        """Reads it from the wire; the hash is computed here."""
+        """Converts the protobuf message, and computes the header's hash."""
         return cls(
             message.chain_id,
             BlockHeader.decode(message.header),
@@ -136,7 +136,7 @@ class Head:
 
 
 class NodeRole(StrEnum):
-    """What a node is in the ordering protocol."""
+    """A node's role in Raft."""
 
     UNKNOWN = "unknown"
     FOLLOWER = "follower"
@@ -157,11 +157,11 @@ _ROLES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class PeerStatus:
-    """How a node sees another one; fields as in operator_service.proto.
+    """A node's view of one peer; the fields are those of operator_service.proto.
 
     Attributes:
-        clock_ahead_us: How far its clock is ahead of the time; None while that is not known.
-        round_trip_us: How long a message takes to it and back; None while that is not known.
+        clock_ahead_us: How far the peer's clock is ahead; None while unknown.
+        round_trip_us: The round-trip time to the peer; None while unknown.
     """
 
     node_id: str
@@ -173,7 +173,7 @@ class PeerStatus:
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.PeerStatus) -> "PeerStatus":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         return cls(
             message.node_id,
             message.address,
@@ -186,15 +186,15 @@ class PeerStatus:
 
 @dataclass(frozen=True, slots=True)
 class NodeStatus:
-    """How a node is; fields as in operator_service.proto, times in microseconds.
+    """A node's status; the fields are those of operator_service.proto, times in microseconds.
 
     Attributes:
-        certified_height: The height of its newest certificate; None while it has none.
-        certified_at_s: When the witnesses signed that, the oldest of them; seconds since 1970.
-        signed_height: The height of the newest head that it signed; None when it signed none.
-        evidence_count: How many witnesses it can convict of signing two histories.
-        certificate_days_left: For each node, how many days its newest certificate still counts; 0
-            or less when it is over.
+        certified_height: The height of its newest certificate; None if it has none.
+        certified_at_s: The time of the oldest cosignature on it, in seconds since 1970.
+        signed_height: The height of the newest head that it signed; None if it signed none.
+        evidence_count: The number of witnesses against which it has evidence.
+        certificate_days_left: For each node, the days until its newest transport certificate
+            expires; 0 or less if it has expired.
         shut_out: The members that its operator shut out.
         clock_ahead_us: How far its machine's clock is ahead of those of most nodes.
     """
@@ -228,7 +228,7 @@ class NodeStatus:
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.GetStatusResponse) -> "NodeStatus":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         return cls(
             node_id=message.node_id,
             member=message.member,

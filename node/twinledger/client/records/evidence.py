@@ -1,8 +1,8 @@
-"""Reading what convicts witnesses of signing two histories.
+"""Evidence that a witness signed two conflicting histories.
 
-Evidence needs no trust in who hands it over: it is checked here, with the accused key alone. Only
-that this key took over from another one, where that signed a head of it, is checked by the ledger
-when the evidence is submitted.
+The source of evidence need not be trusted: it is checked here against the accused key alone. One
+check is left to the ledger, when the evidence is submitted: if the two heads are signed by
+different keys, that one key succeeded the other.
 """
 
 from dataclasses import dataclass
@@ -15,14 +15,14 @@ from twinledger.v1 import ledger_service_pb2 as pb
 
 @dataclass(frozen=True, slots=True)
 class ListedEvidence:
-    """Evidence that a node has; it was checked.
+    """Checked evidence that a node has.
 
     Attributes:
-        evidence: Two heads that one key signed, or it and the one before it, and what proves that
-            they are of two histories.
+        evidence: Two heads signed by one key, or by a key and its predecessor, and the proof that
+            they belong to different histories.
         content: Its canonical bytes.
-        disqualified_height: The block that took the key out of the witness set, as the node says;
-            None while none did.
+        disqualified_height: The block that removed the key from the witness set, according to the
+            node; None if none has.
     """
 
     evidence: Evidence
@@ -36,11 +36,11 @@ class ListedEvidence:
 
     @property
     def public_key(self) -> bytes:
-        """The key that is accused, 32 bytes."""
+        """The accused key, 32 bytes."""
         return self.evidence.public_key
 
     def fits(self, text: str) -> bool:
-        """Whether a text means it: the witness's name, or the first digits of its key in hex."""
+        """Returns whether `text` is the witness's name or a prefix of its key in hex."""
         return text == self.witness or (bool(text) and self.public_key.hex().startswith(text))
 
     @classmethod
@@ -54,9 +54,9 @@ class ListedEvidence:
 
 
 def check_for_chain(content: bytes, chain_id: bytes) -> Evidence:
-    """Checks that somebody signed two histories of a chain, in whichever epoch.
+    """Checks that a witness signed two histories of this chain, in any epoch.
 
-    That one of two keys took over from the other is left to the ledger.
+    The ledger, not this function, checks that one of two keys succeeded the other.
 
     Raises:
         LedgerError: EVIDENCE_INVALID.

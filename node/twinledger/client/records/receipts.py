@@ -1,4 +1,4 @@
-"""What became of a transaction: its receipt, its stage, and its place in the chain."""
+"""The result of a transaction: its receipt, its stage and its position in the chain."""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 @dataclass(frozen=True, slots=True, order=True)
 class Cursor:
-    """A place in the chain: after transaction `index` of the block at `height`."""
+    """A position in the chain: after transaction `index` of the block at `height`."""
 
     height: int
     index: int
@@ -40,31 +40,32 @@ class Cursor:
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.Cursor) -> "Cursor":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         return cls(message.height, message.index)
 
     def to_message(self) -> twin_service_pb2.Cursor:
-        """Writes it for the wire.
+        """Returns the protobuf message.
 
         Raises:
-            LedgerError: BAD_REQUEST when it lies beyond any chain.
+            LedgerError: BAD_REQUEST if the height or the index is out of range.
         """
         return request(twin_service_pb2.Cursor, height=self.height, index=self.index)
 
 
 @dataclass(frozen=True, slots=True)
 class TransactionReceipt:
-    """Where a transaction stands and what it did.
+    """A transaction's hashed `Receipt`, with its position in the chain and any reason for failure.
 
     Attributes:
         transaction_id: 32 bytes.
-        height: The block that holds it.
+        height: The block that contains it.
         index: Its position in that block, from 0.
-        outcome: COMMITTED, or REJECTED when it had no effect. Its id is used up either way.
-        events: What it did, one for each operation.
+        outcome: COMMITTED, or REJECTED if it had no effect. Its id is used up in both cases.
+        events: Its effects, one for each operation.
         block_time_us: The block's time, microseconds since 1970.
-        code: Why it was rejected, as the node says: no proof covers it. None when it was not.
-        failed_operation: Which operation failed, from 0, as the node says; None when none did.
+        code: The node's reason for the rejection, which no proof covers; None if not rejected.
+        failed_operation: The index of the failed operation, according to the node; None if none
+            failed.
     """
 
     transaction_id: bytes
@@ -78,12 +79,12 @@ class TransactionReceipt:
 
     @property
     def cursor(self) -> Cursor:
-        """Its place in the chain: `watch(after=receipt.cursor)` tells what came later."""
+        """Its position in the chain: `watch(after=receipt.cursor)` yields all later updates."""
         return Cursor(self.height, self.index)
 
     @property
     def committed(self) -> bool:
-        """Whether it had its effect."""
+        """Whether the transaction took effect."""
         return self.outcome is Outcome.COMMITTED
 
     def to_json(self) -> Any:
@@ -114,14 +115,14 @@ class Wait(StrEnum):
     """How long a submission waits."""
 
     NONE = "none"
-    """Until a node has taken charge."""
+    """Until a node has accepted the transaction."""
     COMMITTED = "committed"
-    """Until a block holds the transaction."""
+    """Until the transaction is in a block."""
     CERTIFIED = "certified"
-    """Until a quorum of the members has signed a head above that block."""
+    """Until a quorum of the members has signed a head that covers that block."""
 
     def to_message(self) -> ledger_service_pb2.WaitFor.ValueType:
-        """Writes it for the wire."""
+        """Returns the protobuf enum value."""
         return _WAITS[self]
 
 
@@ -133,7 +134,7 @@ _WAITS: Final = {
 
 
 class Stage(StrEnum):
-    """Where a transaction stands."""
+    """The progress of a transaction."""
 
     UNKNOWN = "UNKNOWN"
     PENDING = "PENDING"
@@ -155,7 +156,7 @@ _STAGES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class TransactionStatus:
-    """What a node knows of a transaction; the receipt once a block holds it."""
+    """A transaction's stage according to a node, with the receipt once it is in a block."""
 
     transaction_id: bytes
     stage: Stage
@@ -163,7 +164,7 @@ class TransactionStatus:
 
     @classmethod
     def from_message(cls, message: ledger_service_pb2.TransactionStatus) -> "TransactionStatus":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         receipt = (
             TransactionReceipt.from_message(message.receipt)
             if message.HasField("receipt")
@@ -174,4 +175,4 @@ class TransactionStatus:
 
 
 ProveReceipt = Callable[[TransactionStatus, float], Awaitable[TransactionStatus]]
-"""Has a node prove a receipt, within so many seconds, as far as this client wants proofs."""
+"""Proves a status's receipt within a timeout in seconds, if this client verifies its reads."""

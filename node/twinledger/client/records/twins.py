@@ -1,4 +1,4 @@
-"""Twins as a node tells them: what they are, how they came to be so, what they touch."""
+"""Twins, their updates and traces of their relationships, as reads return them."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -42,19 +42,19 @@ def _relationship(message: twin_service_pb2.Relationship) -> Relationship:
 
 @dataclass(frozen=True, slots=True)
 class Twin:
-    """A twin at a height.
+    """A twin at one height, with its properties and relationships.
 
     Attributes:
         id: Its id.
-        model: What kind of thing it is.
+        model: The kind of thing it represents.
         owner: The member that owns it.
-        version: How many updates it has had; 1 after its creation.
-        history_head: The hash chain over all its updates, 32 bytes.
-        retired: Whether its life has ended.
-        successor: The twin that took its place, or None.
-        properties: Ordered by section and path; a list of twins leaves them out.
-        relationships: Outgoing, ordered by name and target; a list of twins leaves them out.
-        height: The height it was read at.
+        version: The number of updates it has had; 1 after its creation.
+        history_head: The end of the hash chain over its updates, 32 bytes.
+        retired: Whether it is retired.
+        successor: The twin that replaced it, or None.
+        properties: Ordered by section and path; empty in a list of twins.
+        relationships: Outgoing, ordered by name and target; empty in a list of twins.
+        height: The height at which it was read.
         partial: Whether it has properties or relationships that this identity may not read.
     """
 
@@ -72,12 +72,12 @@ class Twin:
 
     @property
     def reported(self) -> dict[str, PropertyValue]:
-        """What its devices report, by path."""
+        """The values of the reported properties, by path."""
         return self._values(Section.REPORTED)
 
     @property
     def desired(self) -> dict[str, PropertyValue]:
-        """What somebody wants it to be, by path."""
+        """The values of the desired properties, by path."""
         return self._values(Section.DESIRED)
 
     def to_json(self) -> Any:
@@ -91,7 +91,7 @@ class Twin:
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.Twin, height: int) -> "Twin":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         return cls(
             message.twin_id,
             message.model,
@@ -109,20 +109,20 @@ class Twin:
 
 @dataclass(frozen=True, slots=True)
 class TwinUpdate:
-    """One update of one twin, as history and watch tell it.
+    """One update of one twin, as `history` and `watch` yield it.
 
     Attributes:
         twin_id: The twin.
         version: Its version after the update.
         operation: The operation, as it was signed.
-        operation_index: Which operation of its transaction it was, from 0.
-        origin: Who, when and where in the chain.
-        cursor: Where to resume once this update is dealt with. It lies before the update's own
-            transaction while more of that transaction's updates follow, so that resuming repeats
-            those already seen rather than drop the others.
-        withheld: Whether this identity may not read all of the operation, and so is shown a part of
-            it or nothing. Where reads are verified it is nothing, and that there was an update of
-            this version, and where, is the node's word.
+        operation_index: The operation's position in its transaction, from 0.
+        origin: The authors, the time and the position in the chain.
+        cursor: Where to resume after processing this update. If more updates of the same
+            transaction follow, it lies before that transaction, so that resuming repeats updates
+            rather than drops them.
+        withheld: Whether this identity may not read the whole operation, which is then partly or
+            entirely omitted. Verified reads omit it entirely, and the update's version and position
+            are not proven.
     """
 
     twin_id: str
@@ -137,7 +137,7 @@ class TwinUpdate:
     def from_message(
         cls, message: twin_service_pb2.TwinUpdate, resume_at: Cursor | None = None
     ) -> "TwinUpdate":
-        """Reads it from the wire; without `resume_at` its own place is where to resume."""
+        """Converts the protobuf message; `resume_at` defaults to the update's own position."""
         return cls(
             message.twin_id,
             message.version,
@@ -150,28 +150,28 @@ class TwinUpdate:
 
 
 def updates_of_block(
-    messages: Sequence[twin_service_pb2.TwinUpdate], before: Cursor
+    messages: Sequence[twin_service_pb2.TwinUpdate], previous: Cursor
 ) -> list[TwinUpdate]:
-    """Reads a block's updates, each with the cursor that resumes without dropping any.
+    """Converts a block's updates, each with a cursor from which resuming drops none.
 
     Args:
         messages: The updates, in chain order.
-        before: The last place that was dealt with before them.
+        previous: The last position processed before them.
     """
-    found = []
-    done = before
+    updates = []
+    resume_at = previous
     for position, message in enumerate(messages):
-        here = Cursor.from_message(message.origin.cursor)
+        cursor = Cursor.from_message(message.origin.cursor)
         following = messages[position + 1 : position + 2]
-        if not any(Cursor.from_message(each.origin.cursor) == here for each in following):
-            done = here
-        found.append(TwinUpdate.from_message(message, resume_at=done))
-    return found
+        if not any(Cursor.from_message(each.origin.cursor) == cursor for each in following):
+            resume_at = cursor
+        updates.append(TwinUpdate.from_message(message, resume_at=resume_at))
+    return updates
 
 
 @dataclass(frozen=True, slots=True)
 class TracedTwin:
-    """A twin that a trace reached, and in how few steps."""
+    """A twin that a trace reached, with its shortest distance from the start."""
 
     id: str
     model: str
@@ -189,14 +189,14 @@ class TracedRelationship:
 
 @dataclass(frozen=True, slots=True)
 class Trace:
-    """What lies up or down the relationships of a twin.
+    """The twins that are reachable upstream or downstream of a twin.
 
     Attributes:
-        twins: Nearest first; the start itself at depth 0.
-        relationships: Those between them.
-        truncated: Whether some may be missing: a limit cut the search short, or certification
-            waits, and what was unrelated since is not followed.
-        height: The height it was read at.
+        twins: Nearest first; the start itself has depth 0.
+        relationships: The relationships between them.
+        truncated: Whether some may be missing, because a limit ended the search, or because
+            certification lags and relationships removed since then are not followed.
+        height: The height at which it was read.
     """
 
     twins: tuple[TracedTwin, ...]
@@ -206,7 +206,7 @@ class Trace:
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.TraceResponse) -> "Trace":
-        """Reads it from the wire."""
+        """Converts the protobuf message."""
         return cls(
             tuple(TracedTwin(each.twin_id, each.model, each.depth) for each in message.twins),
             tuple(

@@ -1,1 +1,8 @@
-"""The ``client/sending`` package."""
+"""Signs transactions and sends them until their outcome is known.
+
+A transaction is never signed twice: every retry sends the same bytes.
+
+Read in this order: ``transactions`` (a signed transaction and its deliveries), ``sender`` (one at a
+time), ``window`` and ``pipeline`` (many at once), ``batches`` (a pipeline's retries at other
+nodes).
+"""

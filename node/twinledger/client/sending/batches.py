@@ -1,6 +1,6 @@
-"""Submits in one call what is sent to a node at the same moment.
+"""Combines the transactions that are sent to one node at the same moment into one call.
 
-Each transaction keeps tries and an answer of its own, as if it were sent by itself.
+Each transaction keeps its own attempts and its own answer, as if it were sent alone.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ _Answer = asyncio.Future[ledger_service_pb2.SubmitResult]
 
 
 class _Batch:
-    """What one call carries. More may be added until it is sent."""
+    """The transactions of one call. More can be added until it is sent."""
 
     def __init__(self, node: RemoteNode, wait: Wait) -> None:
         self._node = node
@@ -30,7 +30,7 @@ class _Batch:
         self._sent = False
 
     def has_room(self, raw: bytes) -> bool:
-        """Whether this can be added."""
+        """Returns whether this transaction can still be added."""
         return (
             not self._sent
             and len(self._raws) < MESSAGE_TRANSACTIONS_MAX
@@ -38,7 +38,7 @@ class _Batch:
         )
 
     def add(self, raw: bytes, seconds: float) -> _Answer:
-        """Adds a transaction. The call may take as long as the longest of those it carries."""
+        """Adds a transaction. The call's timeout is the longest of its transactions' timeouts."""
         self._raws.append(raw)
         self._answers.append(asyncio.get_running_loop().create_future())
         self._size += len(raw)
@@ -46,25 +46,27 @@ class _Batch:
         return self._answers[-1]
 
     async def send(self) -> None:
-        """Sends it; each answer is given as soon as it comes."""
+        """Sends the batch, and resolves each answer as soon as it arrives."""
         self._sent = True
         request = ledger_service_pb2.SubmitStreamRequest(
             transactions=self._raws, wait_for=self._wait.to_message()
         )
         failure = LedgerError(Code.CONNECTION_LOST, f"{self._node.address} hung up")
-        ending = FinalStatus()
+        final_status = FinalStatus()
         try:
-            call = ending.of(self._node.ledger.SubmitStream(iter([request]), timeout=self._seconds))
+            call = final_status.of(
+                self._node.ledger.SubmitStream(iter([request]), timeout=self._seconds)
+            )
             async for response in call:
                 for result in response.results:
                     if result.sequence < len(self._answers):
                         answer = self._answers[result.sequence]
                         if not answer.done():
                             answer.set_result(result)
-        except Exception as error:  # noqa: BLE001 - an answer may lead to anything
-            failure = from_answer(ending.instead_of(error), self._node.address)
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+            failure = from_answer(final_status.instead_of(error), self._node.address)
             if not is_unread(failure):
-                # The node may have taken some before it refused to go on.
+                # The node may have accepted some transactions before it refused the rest.
                 failure = LedgerError(failure.code, failure.detail, failure.retry_after_us)
         for answer in self._answers:
             if not answer.done():
@@ -72,18 +74,18 @@ class _Batch:
 
 
 class Batches:
-    """The calls of one pipeline."""
+    """The open batches of one pipeline, one for each node."""
 
-    def __init__(self, wait: Wait, begin: Callable[[Coroutine[None, None, None]], None]) -> None:
-        """`wait` holds for all transactions; `begin` runs a call until the pipeline ends."""
+    def __init__(self, wait: Wait, spawn: Callable[[Coroutine[None, None, None]], None]) -> None:
+        """`wait` applies to all transactions; `spawn` runs a call until the pipeline ends."""
         self._wait = wait
-        self._begin = begin
+        self._spawn = spawn
         self._newest: dict[RemoteNode, _Batch] = {}
 
     async def submit(
         self, node: RemoteNode, transaction: SignedTransaction, seconds: float
     ) -> ledger_service_pb2.TransactionStatus:
-        """Returns where a transaction stands at `node`.
+        """Submits a transaction to `node` in a batch, and returns its status there.
 
         Raises:
             LedgerError: the node refused it, or the call failed.
@@ -91,8 +93,8 @@ class Batches:
         batch = self._newest.get(node)
         if batch is None or not batch.has_room(transaction.raw):
             batch = self._newest[node] = _Batch(node, self._wait)
-            # It begins in the next turn of the event loop: until then others may join.
-            self._begin(batch.send())
+            # It starts in the next turn of the event loop; until then others may join.
+            self._spawn(batch.send())
         result = await batch.add(transaction.raw, seconds)
         if result.WhichOneof("result") == "error":
             raise from_message(result.error)

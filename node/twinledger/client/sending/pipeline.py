@@ -1,9 +1,9 @@
-"""Many transactions at once: a bounded window over `SubmitStream`, many to a message.
+"""Sends many transactions at once: a bounded window over `SubmitStream`, many per message.
 
-Transactions go in by `add`, outcomes come out by `take`, in any order. A lost stream is opened
-again at the next node and everything without an outcome is sent again, the same bytes; a refusal
-that waiting helps is sent again after its delay. Messages carry what is waiting when one can be
-written; their size is never set by a timer.
+`add` puts transactions in, and `take` returns their results, in any order. A lost stream is
+reopened at the next node, and every transaction without a result is sent again, byte for byte.
+After a temporary refusal a transaction is sent again when its delay has passed. A message carries
+whatever is queued when the stream becomes writable; no timer sets its size.
 """
 
 import asyncio
@@ -39,24 +39,24 @@ if TYPE_CHECKING:
     ]
 
 _CHECK_SECONDS: Final = 0.25
-"""How often deadlines and silence are looked for, and so how late they may be noticed."""
+"""How often deadlines and late nodes are checked, and so how late they may be noticed."""
 
 _GRACE_SECONDS: Final = 1.0
-"""How much later than another node one may give an outcome."""
+"""How much later than another node the stream's node may report an outcome."""
 
 _SEND_AGAIN_SECONDS_MIN: Final = 0.05
 
-_LEAVE: Final = frozenset({Code.STOPPING, Code.DRAINING, Code.DISK_LOW})
-"""Refusals that concern the node, not the moment: another node may take the transaction at once."""
+_NODE_UNAVAILABLE: Final = frozenset({Code.STOPPING, Code.DRAINING, Code.DISK_LOW})
+"""Refusals that concern only this node, so that another may accept the transaction at once."""
 
 _PROVEN_AT_ONCE: Final = 8
-"""Transactions whose receipts are proven at the same time, each by a call of its own."""
+"""How many receipts are proven concurrently, each with its own call."""
 
 _SIGNED_AT_ONCE: Final = 32
-"""Transactions signed in one turn of the event loop, about two milliseconds."""
+"""How many transactions are signed in one turn of the event loop: about two milliseconds."""
 
 TransactionInput: TypeAlias = Operation | Sequence[Operation] | SignedTransaction
-"""One transaction of many: its operations, or what `sign` returned."""
+"""An item of `submit_many`: a transaction's operations, or a signed transaction."""
 
 Signing = Callable[[TransactionInput], SignedTransaction]
 
@@ -81,7 +81,7 @@ class Pipeline:
         self._settling: set[asyncio.Task[None]] = set()
         self._window = Window(window)
         self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
-        self._batches = Batches(wait, self._begin)
+        self._batches = Batches(wait, self._spawn)
         self._wait = wait
         self._timeout_seconds = (
             session.timeout_seconds if timeout_seconds is None else timeout_seconds
@@ -89,7 +89,7 @@ class Pipeline:
         self._ended = False
         self._broken: BaseException | None = None
         self._last_failure = LedgerError(Code.CONNECTION_LOST, "no node answered")
-        self._doubting = False
+        self._probing = False
         self._node: RemoteNode | None = None
         self._leave_node = asyncio.Event()
         self._to_send = asyncio.Event()
@@ -97,7 +97,7 @@ class Pipeline:
         self._tasks: list[asyncio.Task[None]] = []
 
     async def __aenter__(self) -> Self:
-        self._tasks = [asyncio.create_task(each()) for each in (self._run, self._keep_time)]
+        self._tasks = [asyncio.create_task(each()) for each in (self._run, self._watch_deadlines)]
         for task in self._tasks:
             task.add_done_callback(self._note_end)
         return self
@@ -105,7 +105,7 @@ class Pipeline:
     async def __aexit__(self, *_: object) -> None:
         for task in self._tasks:
             task.cancel()
-        # Whatever broke a task has been raised to the caller by _change.
+        # `_wait_for_change` has already raised any task's error to the caller.
         await asyncio.gather(*self._tasks, return_exceptions=True)
         for task in self._settling:
             task.cancel()
@@ -116,48 +116,48 @@ class Pipeline:
         return self._window.room
 
     def add(self, transactions: Sequence[SignedTransaction]) -> None:
-        """Takes transactions, no more than there is room for."""
+        """Adds transactions; the caller must not add more than `room`."""
         self._window.add(transactions, time.monotonic() + self._timeout_seconds)
         self._to_send.set()
-        if self._window.known:
+        if self._window.ready:
             self._changed.set()
 
     def end(self) -> None:
-        """Says that nothing will be added any more."""
+        """Declares that nothing more will be added."""
         self._ended = True
         self._to_send.set()
         self._changed.set()
 
     async def wait_room(self) -> None:
-        """Returns when something may be added.
+        """Waits until there is room for another transaction.
 
         Raises:
             LedgerError: nothing can be sent any more.
         """
         while self._broken or not self._window.room:
-            await self._change()
+            await self._wait_for_change()
 
     async def take(self) -> list[TransactionResult]:
-        """The outcomes known so far, at least one; none when all have been taken.
+        """Waits for at least one result and returns all that are ready; empty once all are taken.
 
         Raises:
-            LedgerError: nothing can be sent any more. All that was added has had its outcome.
+            LedgerError: nothing can be sent any more. Every added transaction has had its result.
         """
-        while not self._window.known and not self._complete:
-            await self._change()
-        return self.take_known()
+        while not self._window.ready and not self._complete:
+            await self._wait_for_change()
+        return self.take_ready()
 
-    def take_known(self) -> list[TransactionResult]:
-        """The outcomes known so far, perhaps none."""
-        outcomes = self._window.take()
+    def take_ready(self) -> list[TransactionResult]:
+        """Returns the results that are ready, without waiting."""
+        results = self._window.take()
         self._changed.set()
-        return outcomes
+        return results
 
     @property
     def _complete(self) -> bool:
         return self._ended and not self._window.unsettled
 
-    async def _change(self) -> None:
+    async def _wait_for_change(self) -> None:
         if self._broken is not None:
             raise self._broken
         self._changed.clear()
@@ -166,13 +166,14 @@ class Pipeline:
     def _note_end(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (broken := task.exception()) is not None:
             self._broken = broken
-            # Nodes may have some of them: whoever only heard of the error would send those anew.
-            why = broken if isinstance(broken, LedgerError) else None
-            self._window.break_off(why or LedgerError(Code.INTERNAL, repr(broken)))
+            # Nodes may have some of them, so each gets a result: a caller that saw only the error
+            # would sign them again.
+            reason = broken if isinstance(broken, LedgerError) else None
+            self._window.break_off(reason or LedgerError(Code.INTERNAL, repr(broken)))
             self._changed.set()
 
-    async def _keep_time(self) -> None:
-        """Gives up on transactions whose deadline passed, and doubts a node that is late."""
+    async def _watch_deadlines(self) -> None:
+        """Gives up on transactions whose deadline has passed, and probes a node that is late."""
         while True:
             await asyncio.sleep(_CHECK_SECONDS)
             now = time.monotonic()
@@ -181,32 +182,34 @@ class Pipeline:
             if self._window.settled != settled:
                 self._note_settled()
             oldest = self._window.oldest_sent
-            if oldest and now - oldest.sent_at > LATE_SECONDS and not self._doubting:
-                self._doubting = True
-                self._begin(self._doubt(oldest))
+            if oldest and now - oldest.sent_at > LATE_SECONDS and not self._probing:
+                self._probing = True
+                self._spawn(self._probe(oldest))
 
-    async def _doubt(self, item: Item) -> None:
-        """Leaves a node that keeps an outcome back which can be had.
+    async def _probe(self, item: Item) -> None:
+        """Leaves the stream's node if it withholds an outcome that is available.
 
-        One transaction is sent by itself to find out: when it waits elsewhere too, sending all of
-        them to another node would only add to the load.
+        To find out, one transaction is sent on its own. If it is pending elsewhere too, moving all
+        transactions to another node would only add load.
         """
         sent_at = item.sent_at
         try:
-            await self._sender.submit(item.transaction, self._wait, item.left(time.monotonic()))
+            await self._sender.submit(
+                item.transaction, self._wait, item.seconds_left(time.monotonic())
+            )
             await asyncio.sleep(_GRACE_SECONDS)
         except LedgerError as failure:
             if failure.code in RETRYABLE:
                 return
         finally:
-            self._doubting = False
+            self._probing = False
         if item.sent_at == sent_at:
             self._leave_node.set()
 
     def _note_settled(self) -> None:
         self._changed.set()
         if self._complete:
-            # The writer sleeps; it is to close the stream.
+            # Wake the writer, so that it closes the stream.
             self._to_send.set()
 
     async def _run(self) -> None:
@@ -221,14 +224,14 @@ class Pipeline:
             if self._window.settled > settled:
                 pauses.reset()
             self._last_failure = failure
-            self._session.nodes.leave(node)
+            self._session.nodes.demote(node)
             await asyncio.sleep(pauses.next(failure))
 
     async def _one_stream(self, node: RemoteNode) -> LedgerError | None:
-        """Works over one stream until it fails; None when everything has its outcome."""
-        ending = FinalStatus()
-        # The stubs know only the style that hands over an iterator.
-        call = ending.of(node.ledger.SubmitStream())  # type: ignore[call-arg]
+        """Uses one stream until it fails, and returns the failure; None once all are settled."""
+        final_status = FinalStatus()
+        # The type stubs only know the variant that takes an iterator.
+        call = final_status.of(node.ledger.SubmitStream())  # type: ignore[call-arg]
         sent: dict[int, Item] = {}
         self._node = node
         self._leave_node.clear()
@@ -244,19 +247,19 @@ class Pipeline:
             call.cancel()
             failure = None
             if isinstance(end, Exception):
-                failure = from_answer(ending.instead_of(end), node.address)
+                failure = from_answer(final_status.instead_of(end), node.address)
             self._window.stream_lost(failure if failure and is_unread(failure) else None)
             self._to_send.set()
         if failure is not None:
             return failure
         if self._complete:
             return None
-        why = (
-            "was left: it takes no transactions, or keeps outcomes back"
+        reason = (
+            "was abandoned: it accepts no transactions, or withholds outcomes"
             if self._leave_node.is_set()
             else "hung up"
         )
-        return LedgerError(Code.CONNECTION_LOST, f"{node.address} {why}")
+        return LedgerError(Code.CONNECTION_LOST, f"{node.address} {reason}")
 
     async def _write(self, call: "Call", sent: dict[int, Item]) -> None:
         sequence = 0
@@ -298,10 +301,10 @@ class Pipeline:
                 item.transaction.deliveries.end(failure)
                 self._send_again(item, failure)
             else:
-                self._begin(self._ask_others(item, node, failure, ends_delivery=True))
+                self._spawn(self._ask_others(item, node, failure, ends_delivery=True))
             return
         if self._prove_receipt is not None:
-            self._begin(self._prove(item, node, status, self._prove_receipt))
+            self._spawn(self._prove(item, node, status, self._prove_receipt))
         else:
             self._take_status(item, node, status)
 
@@ -312,9 +315,9 @@ class Pipeline:
                 receipt_of(status)
             self._settle(item, status, None)
         except LedgerError as rejection:
-            self._begin(self._ask_others(item, node, rejection))
+            self._spawn(self._ask_others(item, node, rejection))
 
-    def _begin(self, settling: Coroutine[None, None, None]) -> None:
+    def _spawn(self, settling: Coroutine[None, None, None]) -> None:
         task = asyncio.create_task(settling)
         self._settling.add(task)
         task.add_done_callback(self._settling.discard)
@@ -322,10 +325,10 @@ class Pipeline:
     async def _prove(
         self, item: Item, node: RemoteNode, status: TransactionStatus, prove_receipt: ProveReceipt
     ) -> None:
-        """Settles what is certified by its proof, or by the others' answers when there is none."""
+        """Settles a transaction by its receipt's proof or, failing that, by asking other nodes."""
         try:
             async with self._at_once:
-                status = await prove_receipt(status, item.left(time.monotonic()))
+                status = await prove_receipt(status, item.seconds_left(time.monotonic()))
         except LedgerError as failure:
             await self._ask_others(item, node, failure)
             return
@@ -334,10 +337,11 @@ class Pipeline:
     async def _ask_others(
         self, item: Item, node: RemoteNode, refusal: LedgerError, *, ends_delivery: bool = False
     ) -> None:
-        """Settles what one node refused by the others' answers.
+        """Settles a transaction that one node refused, by asking other nodes.
 
-        `ends_delivery` says that the transaction itself was refused, not its proof. That counts
-        only once the others are asked: a deadline or cancellation before leaves the outcome open.
+        `ends_delivery` means that the transaction itself was refused, not its proof. The refusal
+        counts only once the others are being asked: a deadline or cancellation before then leaves
+        the outcome open.
         """
         self._window.refused(item, refusal)
         item.sent_at = 0.0
@@ -348,7 +352,7 @@ class Pipeline:
                 status = await self._sender.submit(
                     item.transaction,
                     self._wait,
-                    item.left(time.monotonic()),
+                    item.seconds_left(time.monotonic()),
                     prove_receipt=self._prove_receipt,
                     refused=(node, refusal),
                     send=self._batches.submit,
@@ -370,7 +374,7 @@ class Pipeline:
 
     def _send_again(self, item: Item, refusal: LedgerError) -> None:
         self._window.refused(item, refusal)
-        if refusal.code in _LEAVE:
+        if refusal.code in _NODE_UNAVAILABLE:
             self._leave_node.set()
         delay = max(refusal.retry_after_us / 1e6, _SEND_AGAIN_SECONDS_MIN)
         asyncio.get_running_loop().call_later(delay, self._queue_again, item)
@@ -380,12 +384,12 @@ class Pipeline:
         self._to_send.set()
 
 
-async def outcomes_of(
+async def results_of(
     pipeline: Pipeline,
     signed: Signing,
     items: Iterable[TransactionInput] | AsyncIterable[TransactionInput],
 ) -> AsyncGenerator[TransactionResult, None]:
-    """Each item's outcome when it is known, in any order.
+    """Feeds `items` into the pipeline, and yields each result when known, in any order.
 
     Raises:
         LedgerError: nothing can be sent at all.
@@ -394,13 +398,13 @@ async def outcomes_of(
         feeding = asyncio.create_task(_feed(pipeline, signed, items))
         feeding.add_done_callback(lambda _: pipeline.end())
         try:
-            while outcomes := await pipeline.take():
-                for outcome in outcomes:
-                    yield outcome
+            while results := await pipeline.take():
+                for result in results:
+                    yield result
             await feeding
         finally:
             feeding.cancel()
-            # What broke it has been raised above, or the caller has gone away.
+            # Its error has been raised above, or the caller has gone away.
             await asyncio.gather(feeding, return_exceptions=True)
 
 

@@ -24,7 +24,7 @@ from twinledger.v1 import ledger_service_pb2
 Send = Callable[
     [RemoteNode, SignedTransaction, float], Awaitable[ledger_service_pb2.TransactionStatus]
 ]
-"""Submits a transaction to a node, within so many seconds; returns where it stands there."""
+"""Submits a transaction to a node, with a timeout in seconds; returns its status there."""
 
 
 class Sender:
@@ -46,17 +46,17 @@ class Sender:
         return sign_transaction(self._session.chain_id, authors, operations, expires_at_us)
 
     def signer(self, author: Identity | None = None) -> Signer:
-        """Returns who signs: the one that is given, or this client's identity.
+        """Returns `author` as a signer, or else this client's identity.
 
         Raises:
-            LedgerError: BAD_REQUEST when there is neither.
+            LedgerError: BAD_REQUEST if there is neither.
         """
-        found = author or self._session.identity
-        if found is None:
+        identity = author or self._session.identity
+        if identity is None:
             raise LedgerError(
                 Code.BAD_REQUEST, "nobody signs: connect with an identity, or name one"
             )
-        return Signer(names.IdentityName(found.name), found.key)
+        return Signer(names.IdentityName(identity.name), identity.key)
 
     async def submit(
         self,
@@ -68,19 +68,19 @@ class Sender:
         refused: tuple[RemoteNode, LedgerError] | None = None,
         send: Send | None = None,
     ) -> TransactionStatus:
-        """Sends the same signed bytes to node after node until one tells where they stand.
+        """Sends the same signed bytes to node after node, until one reports their status.
 
         Args:
-            transaction: The signed bytes.
-            wait: What they wait for.
+            transaction: The signed transaction.
+            wait: The stage to wait for.
             timeout_seconds: How long to try.
-            prove_receipt: What proves the receipt; None to take the node's word.
-            refused: A node that refused them already, and why: others are asked.
-            send: What sends them, with the same `wait`; None for a call of their own.
+            prove_receipt: Proves the receipt; None to trust the node.
+            refused: A node that has already refused it, with the reason; other nodes are asked.
+            send: Sends it, with the same `wait`; None to use a `Submit` call of its own.
 
         Raises:
-            NoEffect: a block holds it, without effect; or it has expired, and none does.
-            OutcomeUnknown: no node tells, and some may have the transaction.
+            NoEffect: it is in a block but had no effect, or it has expired and is in none.
+            OutcomeUnknown: no node reports its status, and some node may have it.
             LedgerError: every node that it was sent to refused it.
         """
         transaction.check_size()
@@ -106,17 +106,17 @@ class Sender:
         if refused:
             attempts.refusals.note(*refused)
         try:
-            with transaction.deliveries.to_come():
+            with transaction.deliveries.while_trying():
                 return await attempts.run(attempt)
         except asyncio.CancelledError:
             if attempts.refusals.best is not None:
                 transaction.deliveries.leave_open()
             raise
         except LedgerError as failure:
-            ended = transaction.ended(failure)
-            if ended is failure:
+            error = transaction.ended(failure)
+            if error is failure:
                 raise
-            raise ended from failure
+            raise error from failure
 
     async def commit(
         self, operation: Operation, timeout_seconds: float | None, authors: Sequence[Identity] = ()
@@ -129,31 +129,31 @@ class Sender:
 def status_of(
     transaction: SignedTransaction, message: ledger_service_pb2.TransactionStatus, wait: Wait
 ) -> TransactionStatus:
-    """Where a transaction stands that was sent to a node: with its receipt, if it waited for one.
+    """Converts and checks a node's answer to a submission; it has a receipt if one was awaited.
 
     Raises:
-        Expired: the ledger's time has passed its expiry, and no block holds it.
-        LedgerError: ANSWER_UNPROVEN for an answer to something else.
+        Expired: the ledger's time has passed its expiry, and it is in no block.
+        LedgerError: ANSWER_UNPROVEN if the answer does not match the request.
     """
     status = TransactionStatus.from_message(message)
-    receipt, known = status.receipt, f"transaction {transaction.id.hex()}"
+    receipt, label = status.receipt, f"transaction {transaction.id.hex()}"
     if transaction.id != status.transaction_id or (
         receipt and receipt.transaction_id != transaction.id
     ):
-        raise LedgerError(Code.ANSWER_UNPROVEN, f"it is about another one than {known}")
+        raise LedgerError(Code.ANSWER_UNPROVEN, f"it is about another one than {label}")
     if status.stage is Stage.EXPIRED:
-        raise Expired(known)
+        raise Expired(label)
     if receipt is None and not (wait is Wait.NONE and status.stage is Stage.PENDING):
-        raise LedgerError(Code.ANSWER_UNPROVEN, f"{known} is {status.stage} without a receipt")
+        raise LedgerError(Code.ANSWER_UNPROVEN, f"{label} is {status.stage} without a receipt")
     return status
 
 
 def receipt_of(status: TransactionStatus) -> TransactionReceipt:
-    """The receipt of a transaction that had its effect.
+    """Returns the receipt of a transaction that took effect.
 
     Raises:
-        Rejected: a block holds it, without effect.
-        LedgerError: INTERNAL when there is no receipt.
+        Rejected: it is in a block, but had no effect.
+        LedgerError: INTERNAL if there is no receipt.
     """
     if status.receipt is None:
         raise LedgerError(Code.INTERNAL, "the call did not wait for a receipt")
@@ -163,9 +163,9 @@ def receipt_of(status: TransactionStatus) -> TransactionReceipt:
 
 
 def _rejected(receipt: TransactionReceipt) -> Rejected:
-    where = f"block {receipt.height}, transaction {receipt.index}"
+    location = f"block {receipt.height}, transaction {receipt.index}"
     if receipt.failed_operation is not None:
-        where += f", operation {receipt.failed_operation}"
+        location += f", operation {receipt.failed_operation}"
     if receipt.code is None or receipt.code not in Code.__members__:
-        return Rejected(Code.INTERNAL, f"unknown code {receipt.code} in {where}", receipt)
-    return Rejected(Code(receipt.code), where, receipt)
+        return Rejected(Code.INTERNAL, f"unknown code {receipt.code} in {location}", receipt)
+    return Rejected(Code(receipt.code), location, receipt)

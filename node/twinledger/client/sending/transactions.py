@@ -1,4 +1,4 @@
-"""A transaction of this client: signed once, sent as often as it takes."""
+"""A transaction of this client: signed once, and sent as often as necessary."""
 
 import os
 from collections.abc import Iterator, Sequence
@@ -24,34 +24,34 @@ from twinledger.ledger.transaction import (
 from twinledger.twins.operations import registry
 
 TRANSACTION_BYTES_MAX: Final = RANGES["max_transaction_bytes"][1]
-"""The most that any consortium permits."""
+"""The largest transaction that any consortium can permit."""
 
 _KEY_ENDED: Final = frozenset({Code.TOKEN_REFUSED, Code.IDENTITY_REVOKED})
 
 
 @dataclass(slots=True)
 class Deliveries:
-    """Counts how often a transaction was sent without being refused: a node may have it then.
+    """Counts the deliveries of a transaction that were not refused, so that a node may have it.
 
-    A delivery counts from before it begins, and only the refusal of the very node that it went to
-    takes it back. So whatever else ends it (a lost answer, one that cannot be read, a cancellation)
-    leaves the transaction's outcome open, without anybody thinking of it.
+    A delivery counts from before it starts, and only a refusal by the very node it went to cancels
+    it. Any other ending (a lost or unreadable answer, a cancellation) therefore leaves the outcome
+    open by default, with no special handling.
 
     Attributes:
-        open: How many there are.
-        may_end_keys: Whether the transaction's effect may be that nodes refuse its sender.
+        open: The number of such deliveries.
+        may_end_keys: Whether the transaction's own effect may make nodes refuse its sender.
     """
 
     open: int = 0
     may_end_keys: bool = False
 
     def __reduce__(self) -> tuple[type["Deliveries"], tuple[int]]:
-        """A pickled transaction counts as sent: its original may be sent later."""
+        """Makes a pickled transaction count as sent, because the original may be sent later."""
         return Deliveries, (1,)
 
     @contextmanager
-    def to_come(self) -> Iterator[None]:
-        """While a call goes on trying it may send the transaction yet, whoever has refused it."""
+    def while_trying(self) -> Iterator[None]:
+        """Counts as a delivery while a call keeps trying, since it may yet send the transaction."""
         self.open += 1
         try:
             yield
@@ -59,35 +59,35 @@ class Deliveries:
             self.open -= 1
 
     def begin(self) -> None:
-        """The transaction is about to be sent to a node."""
+        """Records that the transaction is about to be sent to a node."""
         self.open += 1
 
     def leave_open(self) -> None:
-        """Notes that a node may have kept it: too few others confirmed its refusal."""
+        """Records that a node may have kept it, because too few others confirmed its refusal."""
         self.open += 1
 
     def end(self, failure: LedgerError) -> None:
-        """Notes what a node answered, or why it did not."""
-        # An honest node may refuse the sender just because a liar has had the transaction ordered.
+        """Records the failure of a delivery; only a definite refusal cancels the delivery."""
+        # An honest node may refuse the sender just because a liar got the transaction ordered.
         own_effect = self.may_end_keys and failure.code in _KEY_ENDED
         if isinstance(failure, NotAccepted) and not own_effect:
             self.open -= 1
 
 
 def _from_elsewhere() -> Deliveries:
-    """Whoever kept the bytes may have sent them before."""
+    """Counts one delivery, because stored bytes may have been sent before."""
     return Deliveries(1)
 
 
 @dataclass(frozen=True, slots=True)
 class SignedTransaction:
-    """Signed bytes. Sending them twice, to any nodes, has one effect and gives one receipt.
+    """A signed transaction. Sending it twice, to any nodes, has one effect and gives one receipt.
 
     Attributes:
         id: The transaction's id, 32 bytes.
         raw: The serialized SignedTransaction, never encoded again.
         expires_at_us: The last block time at which it may be executed.
-        deliveries: How often it was sent. Bytes that were signed elsewhere count as sent.
+        deliveries: Its open deliveries. Bytes that were signed elsewhere count as sent.
     """
 
     id: bytes
@@ -96,21 +96,21 @@ class SignedTransaction:
     deliveries: Deliveries = field(default_factory=_from_elsewhere, compare=False, repr=False)
 
     def check_size(self) -> None:
-        """Refuses what no node would take: gRPC's own refusal does not tell what was read.
+        """Refuses a size that no node accepts; gRPC's own refusal would not say what was read.
 
         Raises:
             LedgerError: TOO_LARGE.
         """
         if len(self.raw) > TRANSACTION_BYTES_MAX:
-            said = f"{len(self.raw)} of {TRANSACTION_BYTES_MAX} bytes, whatever is agreed"
-            raise LedgerError(Code.TOO_LARGE, said)
+            detail = f"{len(self.raw)} of {TRANSACTION_BYTES_MAX} bytes, whatever is agreed"
+            raise LedgerError(Code.TOO_LARGE, detail)
 
     @contextmanager
     def delivery(self, address: str) -> Iterator[None]:
-        """Surrounds the call that sends it to the node at `address`.
+        """Wraps the call that sends it to the node at `address`, and counts the delivery.
 
         Raises:
-            LedgerError: for whatever the call ended in.
+            LedgerError: for any failure of the call.
         """
         self.deliveries.begin()
         try:
@@ -123,10 +123,10 @@ class SignedTransaction:
             raise failure from error
 
     def ended(self, failure: LedgerError) -> LedgerError:
-        """What a caller is told when sending it ended with `failure`.
+        """Returns the error for the caller when sending ended with `failure`.
 
-        A node refuses by what it knows: another may hold the transaction in a block by now. So a
-        refusal is the outcome only where no node may have it.
+        A node refuses based on its own state, while another may have the transaction in a block by
+        now. So a refusal is the outcome only if no node may have the transaction.
         """
         if isinstance(failure, Unconfirmed):
             self.deliveries.leave_open()
@@ -135,17 +135,17 @@ class SignedTransaction:
         return OutcomeUnknown(self, str(failure).removesuffix("."))
 
 
-class OutcomeUnknown(LedgerError):  # noqa: N818 - named as the design names it
-    """Some node may have the transaction, and none tells what became of it. Send the same again.
+class OutcomeUnknown(LedgerError):  # noqa: N818 - it is a state of the transaction
+    """A node may have the transaction, but none reports its outcome. It is safe to send again.
 
     Attributes:
-        transaction: What was sent; `await ledger.send(error.transaction)` asks again.
+        transaction: The transaction; `await ledger.send(error.transaction)` asks again.
         transaction_id: Its id.
     """
 
     def __init__(self, transaction: SignedTransaction, detail: str = "") -> None:
-        known = f"transaction {transaction.id.hex()}"
-        super().__init__(Code.OUTCOME_UNKNOWN, f"{known}; {detail}" if detail else known)
+        label = f"transaction {transaction.id.hex()}"
+        super().__init__(Code.OUTCOME_UNKNOWN, f"{label}; {detail}" if detail else label)
         self.transaction = transaction
         self.transaction_id: bytes = transaction.id
 
@@ -159,9 +159,9 @@ def sign_transaction(
     """Signs a transaction.
 
     Args:
-        chain_id: The chain it is meant for, 32 bytes.
-        authors: Who signs, in order; the first one's member owns what is created.
-        operations: What to do, in order, all or nothing.
+        chain_id: The id of its chain, 32 bytes.
+        authors: The signers, in order; the first one's member owns any twin that is created.
+        operations: The operations, which are executed in order, all or none.
         expires_at_us: The last block time at which it may be executed.
 
     Raises:

@@ -1,7 +1,7 @@
-"""A pipeline's transactions: what waits, what is in flight, whose outcome is known.
+"""The bookkeeping of a pipeline: transactions that are queued, in flight or settled.
 
-Nothing here sends anything or reads a clock: times are handed in, and what is to be done is asked
-for. Positions ascend with the order in which transactions were added, and so do their deadlines.
+Nothing here sends anything or reads a clock: the pipeline passes times in and asks what to send.
+Positions and deadlines both ascend in the order in which transactions were added.
 """
 
 from collections import deque
@@ -15,18 +15,18 @@ from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, Signed
 from twinledger.ledger.errors import Code, LedgerError
 
 MESSAGE_TRANSACTIONS_MAX: Final = 256
-"""A message holds no more bytes than one transaction may have, either."""
+"""The most transactions in a message; its bytes are also limited to one transaction's maximum."""
 
 
 @dataclass(frozen=True, slots=True)
 class TransactionResult:
-    """What became of one of many transactions.
+    """The result of one transaction of `submit_many`.
 
     Attributes:
-        position: Its place among those given, from 0.
-        transaction: What was sent.
-        status: Where it stands, when a node told.
-        error: Why it had no effect, or that its outcome is not known; None when all is well.
+        position: Its position among the items, from 0.
+        transaction: The signed transaction.
+        status: Its status, if a node reported one.
+        error: Why it had no effect, or that its outcome is unknown; None on success.
     """
 
     position: int
@@ -50,14 +50,14 @@ class TransactionResult:
 
 @dataclass(slots=True)
 class Item:
-    """A transaction without an outcome.
+    """A transaction that has no result yet.
 
     Attributes:
-        queued: It waits to be written.
-        in_flight: It was written to the stream that is open now.
-        sent_at: When it was first written to the stream that is open now; 0 when it was not, or the
-            node there has refused it for good.
-        refusal: Why it was refused last.
+        queued: It is waiting to be written.
+        in_flight: It was written to the current stream.
+        sent_at: When it was first written to the current stream; 0 if it was not, or if that
+            stream's node gave a final refusal.
+        refusal: Its latest refusal.
     """
 
     position: int
@@ -68,47 +68,47 @@ class Item:
     sent_at: float = 0.0
     refusal: LedgerError | None = None
 
-    def left(self, now: float) -> float:
-        """Seconds until its deadline; never negative."""
+    def seconds_left(self, now: float) -> float:
+        """Returns the seconds until its deadline; never negative."""
         return max(0.0, self.deadline - now)
 
 
 class Window:
-    """Bounded: what is unsettled and what was not taken yet never exceed `size` together."""
+    """Holds at most `size` entries: unsettled transactions and untaken results together."""
 
     def __init__(self, size: int) -> None:
-        """`size` is the most transactions in flight."""
+        """`size` is the maximum number of transactions in flight."""
         if size < 1:
             raise LedgerError(Code.BAD_REQUEST, "the window must be at least 1")
         self._size = size
         self._added = 0
         self._unsettled: dict[int, Item] = {}
         self._queue: deque[Item] = deque()
-        self._outcomes: list[TransactionResult] = []
+        self._results: list[TransactionResult] = []
         self.settled: int = 0
 
     @property
     def room(self) -> int:
         """How many transactions may be added now."""
-        return max(0, self._size - len(self._unsettled) - len(self._outcomes))
+        return max(0, self._size - len(self._unsettled) - len(self._results))
 
     @property
     def unsettled(self) -> int:
-        """How many have no outcome yet."""
+        """The number of transactions without a result."""
         return len(self._unsettled)
 
     @property
-    def known(self) -> int:
-        """How many outcomes have not been taken."""
-        return len(self._outcomes)
+    def ready(self) -> int:
+        """The number of results that have not been taken."""
+        return len(self._results)
 
     @property
     def oldest_sent(self) -> Item | None:
-        """Of those that the open stream is to settle, the one that was added first."""
+        """The earliest added transaction that awaits an answer on the current stream."""
         return next((item for item in self._unsettled.values() if item.sent_at), None)
 
     def add(self, transactions: Sequence[SignedTransaction], deadline: float) -> None:
-        """Takes transactions, given up at `deadline`; what no node would take is refused here."""
+        """Adds transactions with a common deadline; oversized ones fail immediately."""
         for transaction in transactions:
             item = Item(self._added, transaction, deadline)
             self._unsettled[item.position] = item
@@ -120,12 +120,12 @@ class Window:
                 self.settle(item, None, error)
 
     def take(self) -> list[TransactionResult]:
-        """The outcomes known so far, each once."""
-        outcomes, self._outcomes = self._outcomes, []
-        return outcomes
+        """Removes and returns the results that are ready."""
+        results, self._results = self._results, []
+        return results
 
     def next_message(self) -> list[Item]:
-        """What the next message carries: all that waits, within the limits of a message."""
+        """Dequeues as many transactions as fit into one message, and marks them as in flight."""
         items: list[Item] = []
         size = 0
         while self._queue and len(items) < MESSAGE_TRANSACTIONS_MAX:
@@ -142,9 +142,9 @@ class Window:
         return items
 
     def stream_lost(self, unread: LedgerError | None = None) -> None:
-        """Everything without an outcome waits to be written again, oldest first.
+        """Queues all unsettled transactions again, oldest first.
 
-        `unread` is why the node has read nothing of it, when that is so.
+        `unread` is the stream's failure, if it shows that the node read none of them.
         """
         self._queue.clear()
         for item in self._unsettled.values():
@@ -156,15 +156,15 @@ class Window:
             self._queue.append(item)
 
     def refused(self, item: Item, refusal: LedgerError) -> None:
-        """It is to be sent again by other means: it neither waits nor is in flight."""
+        """Records a refusal; the item is no longer in flight, and the pipeline must resend it."""
         item.in_flight = False
         if isinstance(refusal, NoEffect):
-            # It must not become the outcome if time runs out while the others are asked.
+            # One node's claim must not become the outcome if time runs out while others are asked.
             refusal = LedgerError(refusal.code, f"{refusal.detail}; only one node says so")
         item.refusal = refusal
 
     def queue_again(self, item: Item) -> None:
-        """Its delay is over."""
+        """Queues an item again after its delay."""
         waits_already = item.queued or item.in_flight
         if item.position in self._unsettled and not waits_already:
             item.queued = True
@@ -173,22 +173,22 @@ class Window:
     def settle(
         self, item: Item, status: TransactionStatus | None, error: LedgerError | None
     ) -> None:
-        """Its outcome is known; a second one, of a stream that was given up, changes nothing."""
+        """Records an item's result; a second one, from an abandoned stream, is ignored."""
         error = error and item.transaction.ended(error)
         item.sent_at = 0.0
         if self._unsettled.pop(item.position, None) is not None:
-            self._outcomes.append(TransactionResult(item.position, item.transaction, status, error))
+            self._results.append(TransactionResult(item.position, item.transaction, status, error))
             self.settled += 1
 
-    def give_up(self, now: float, why: LedgerError) -> None:
-        """Settles those whose deadline has passed; `why` is said of those never refused."""
+    def give_up(self, now: float, reason: LedgerError) -> None:
+        """Settles overdue items with their latest refusal or, if they have none, with `reason`."""
         while self._unsettled:
             oldest = next(iter(self._unsettled.values()))
             if oldest.deadline > now:
                 return
-            self.settle(oldest, None, oldest.refusal or why)
+            self.settle(oldest, None, oldest.refusal or reason)
 
-    def break_off(self, why: LedgerError) -> None:
-        """Settles everything: nothing can be sent any more."""
+    def break_off(self, reason: LedgerError) -> None:
+        """Settles all items with an error, because nothing can be sent any more."""
         for item in list(self._unsettled.values()):
-            self.settle(item, None, item.refusal or why)
+            self.settle(item, None, item.refusal or reason)
