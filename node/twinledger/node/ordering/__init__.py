@@ -1,1 +1,17 @@
-"""The ``node/ordering`` package."""
+"""Ordering: the path of a transaction from its submission to its executed block.
+
+This package drives the pure consensus core and executes the blocks that it commits. It never
+decides what a transaction does (that is `execution`) and never certifies a block.
+
+Read in the order that a transaction travels:
+
+1. `submission` admits it, after `preparation` has parsed it and verified its signatures.
+2. `pool` holds it; `turns` shares the pool and the threads fairly.
+3. `proposer` forwards it to the leader, or puts it into a block whose size `pace` sets.
+4. `replica` runs the consensus core against the log and the peers.
+5. `applier` executes the committed block, which `decoded_blocks` has kept since its arrival.
+6. `feed` wakes the callers who wait for it.
+
+Beside that path: `reads` (linearizable reads), `reconfiguration` (changes of the voters), `bans`
+(leaders that this node no longer follows) and `arrivals` (when entries reached the log).
+"""

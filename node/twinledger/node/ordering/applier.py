@@ -1,4 +1,4 @@
-"""What happens to a committed entry: executed in a thread of its own, stored, then told."""
+"""Executes committed entries in a dedicated thread, stores the blocks, and reports them."""
 
 import asyncio
 import logging
@@ -38,7 +38,7 @@ class Applier:
     certified_height: Callable[[], int]
     """Returns the newest certified height, whose state must not be pruned."""
     pace: Pace
-    """Learns how long blocks take. Changed by the thread only."""
+    """Learns how long blocks take. Changed only by the executing thread."""
 
     async def run(
         self,
@@ -72,7 +72,7 @@ class Applier:
 
 
 def _log_faults(execution: Execution) -> None:
-    """Say loudly what must be mended in this program: one line for a block, however many it has."""
+    """Logs the bugs that a block exposed in this program: one line per block, however many."""
     if not execution.faults:
         return
     first, height = execution.faults[0], execution.header.height

@@ -1,8 +1,8 @@
-"""Which nodes this one neither elects nor follows for a while: a majority left them for cause.
+"""Temporary bans of leaders that a majority abandoned: this node neither elects nor follows them.
 
-Everything else that they send is heard, so that others can be elected and order with them. And
-whenever nobody leads for long, all are heard again: maybe nobody else can lead, or the others
-follow one of them.
+All other messages of a banned node are accepted, so that it can help elect another leader and
+commit its entries. All bans are lifted when there is no leader for long, because maybe only a
+banned node can lead, or the others follow one.
 """
 
 from collections import Counter
@@ -21,11 +21,11 @@ from twinledger.consensus import (
 )
 
 _FIRST_TICKS: Final = 3_000
-"""For the first time: a minute, at 20 ms a tick."""
+"""The length of a first ban: a minute, at 20 ms a tick."""
 _DOUBLED: Final = 4
-"""So many times at most, once each time that the node is left again."""
+"""Each further ban of a node is twice as long, up to this many doublings."""
 _LEADERLESS_TICKS: Final = 60
-"""Four election timeouts: others are chosen by then, or it takes one of these."""
+"""Four election timeouts: by then another leader is elected, or a banned node is needed."""
 
 _OF_LEADERS: Final = (
     Append,
@@ -35,31 +35,31 @@ _OF_LEADERS: Final = (
     TimeoutNow,
     VoteRequest,
 )
-"""What leaders send, and who wants to lead."""
+"""The messages of leaders and candidates."""
 
 
 @dataclass(slots=True)
 class Defiance:
-    """The nodes that are defied; time is counted in ticks."""
+    """The banned nodes. Time is counted in ticks."""
 
     _left: Counter[NodeId] = field(default_factory=Counter)
-    """How often each was left."""
+    """How often each node was banned."""
     _ticks: dict[NodeId, int] = field(default_factory=dict)
-    """How long each is defied from now on."""
+    """The remaining ticks of each ban."""
     _leaderless: int = 0
 
     def begin(self, leader: NodeId) -> None:
-        """Defy a node, for longer each time."""
+        """Bans a node, for longer each time."""
         self._ticks[leader] = _FIRST_TICKS << min(self._left[leader], _DOUBLED)
         self._left[leader] += 1
         self._leaderless = 0
 
     def refuses(self, message: Message) -> bool:
-        """Whether a message is not to be heard."""
+        """Returns whether a message must be dropped because its sender is banned."""
         return message.sender in self._ticks and isinstance(message, _OF_LEADERS)
 
     def tick(self, leader: NodeId | None) -> None:
-        """Let time pass while this node leads, or is led by another, or nobody is known to lead."""
+        """Advances time by one tick. `leader` is None while no leader is known."""
         self._leaderless = 0 if leader else self._leaderless + 1
         if self.leaderless:
             self._ticks.clear()
@@ -67,10 +67,10 @@ class Defiance:
 
     @property
     def leaderless(self) -> bool:
-        """Whether nobody has led this node for long."""
+        """Whether this node has had no leader for long."""
         return self._leaderless >= _LEADERLESS_TICKS
 
     @property
     def defied(self) -> dict[NodeId, int]:
-        """The nodes that are defied now, and for how many ticks."""
+        """The currently banned nodes, with the remaining ticks of their bans."""
         return self._ticks

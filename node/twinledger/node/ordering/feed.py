@@ -1,7 +1,7 @@
-"""Tells those who wait what became of blocks.
+"""Notifies waiting callers when blocks are executed and when they are certified.
 
-That they were executed: submitters by transaction, readers by height. That they are certified:
-whoever waits for a height.
+Submitters wait for the outcome of a transaction. Readers wait for a height to be executed or
+certified.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ Outcome = TypeVar("Outcome")
 
 @dataclass(slots=True)
 class Feed(Generic[Outcome]):
-    """Waiters of the event loop. `Outcome` is what a submitter is told."""
+    """The waiting callers, on the event loop. `Outcome` is the result that a submitter gets."""
 
     height: int
     certified_height: int = -1
@@ -28,11 +28,11 @@ class Feed(Generic[Outcome]):
     _closed: bool = False
 
     def subscribe(self, transaction_id: TransactionId, told: Callable[[Outcome], None]) -> None:
-        """Have `told` called once, when the transaction is settled."""
+        """Registers `callback` to be called once, when the transaction is settled."""
         self._waiters.setdefault(transaction_id, []).append(told)
 
     def unsubscribe(self, transaction_id: TransactionId, told: Callable[[Outcome], None]) -> None:
-        """Stop waiting, for example because the client went away."""
+        """Removes a subscription, for example because the client went away."""
         waiting = self._waiters.get(transaction_id, [])
         if told in waiting:
             waiting.remove(told)
@@ -40,26 +40,26 @@ class Feed(Generic[Outcome]):
                 del self._waiters[transaction_id]
 
     def is_awaited(self, transaction_id: TransactionId) -> bool:
-        """Whether anybody waits for this transaction here."""
+        """Returns whether anybody waits for this transaction here."""
         return transaction_id in self._waiters
 
     @property
     def awaited(self) -> int:
-        """How many transactions and certificates somebody waits for here."""
-        return len(self._waiters) + sum(len(told) for told in self._certifiable.values())
+        """The number of transactions and certificates that callers wait for here."""
+        return len(self._waiters) + sum(len(callbacks) for callbacks in self._certifiable.values())
 
     def settle(self, transaction_id: TransactionId, outcome: Outcome) -> None:
-        """Tell everyone who waits for this transaction."""
+        """Passes the outcome to everyone who waits for this transaction."""
         for told in self._waiters.pop(transaction_id, ()):
             told(outcome)
 
     def advance(self, height: int) -> None:
-        """Wake everyone who waits for this height or a lower one."""
+        """Wakes everyone who waits for this height or a lower one to be executed."""
         self.height = height
         self._wake()
 
     def certify(self, height: int) -> None:
-        """Tell everyone who waits for this height or a lower one to be certified."""
+        """Notifies everyone who waits for this height or a lower one to be certified."""
         if height <= self.certified_height:
             return
         self.certified_height = height
@@ -68,11 +68,11 @@ class Feed(Generic[Outcome]):
                 told()
 
     def when_certified(self, height: int, told: Callable[[], None]) -> None:
-        """Have `told` called once, when this height is certified; it is not yet."""
+        """Registers `callback` to be called once, when this uncertified height is certified."""
         self._certifiable.setdefault(height, []).append(told)
 
     def forget_certified(self, height: int, told: Callable[[], None]) -> None:
-        """Stop waiting, for example because the client went away."""
+        """Removes a callback of `when_certified`, for example because the client went away."""
         waiting = self._certifiable.get(height, [])
         if told in waiting:
             waiting.remove(told)
@@ -80,7 +80,7 @@ class Feed(Generic[Outcome]):
                 del self._certifiable[height]
 
     async def certified(self, height: int) -> None:
-        """Return when this height is certified; the call's own deadline bounds it."""
+        """Waits until this height is certified. Only the caller's own deadline bounds the wait."""
         if height <= self.certified_height:
             return
         reached = asyncio.Event()
@@ -91,7 +91,7 @@ class Feed(Generic[Outcome]):
             self.forget_certified(height, reached.set)
 
     def close(self) -> None:
-        """Wake everyone for the last time: the node is stopping."""
+        """Wakes the callers of `reached` for the last time: the node is stopping."""
         self._closed = True
         self._wake()
 
@@ -100,7 +100,7 @@ class Feed(Generic[Outcome]):
         self._advanced = asyncio.Event()
 
     async def reached(self, height: int) -> None:
-        """Return when this height has been executed.
+        """Waits until this height has been executed.
 
         Raises:
             LedgerError: STOPPING.

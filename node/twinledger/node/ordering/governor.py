@@ -1,7 +1,7 @@
-"""Keeps the configuration that orders equal to the node set that the ledger agreed on.
+"""Keeps Raft's configuration equal to the node set that the ledger agreed on.
 
-Every node judges configurations by its own state exactly after the height that warrants them; the
-leader proposes the next one. docs/consensus.md, "Membership", says why both are needed.
+Every node judges a configuration by its own state exactly after the warrant height; the leader
+proposes the next one. docs/consensus.md, "Membership", explains why both are needed.
 """
 
 import logging
@@ -27,22 +27,22 @@ from twinledger.node.ordering.replica import Replica
 from twinledger.storage.chain.store import ChainStore
 
 PATIENCE: Final = 50
-"""Steps, of 0.2 s each, for which a node stays that may be needed to certify that it leaves."""
+"""How many steps of 0.2 s a leaving node stays if it may be needed to certify its removal."""
 PATIENCE_WITH_LEADER: Final = 2 * PATIENCE
-"""Steps after which a leader that leaves should have handed over: it asks each of the others."""
+"""Steps after which a leaving leader should have handed over, having tried each successor."""
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
 class Judge:
-    """What this node's ledger says of a configuration: the core's `verdict`."""
+    """The core's `verdict`: checks a configuration against this node's ledger."""
 
     chain: ChainStore
     chain_id: bytes
 
     def __call__(self, current: Configuration, target: Configuration) -> Verdict:
-        """Judge a step from one configuration to another."""
+        """Returns the verdict on a step from one configuration to another."""
         if (self.chain.applied_height or 0) < target.warrant:
             return Verdict.WAIT
         if target.record:
@@ -52,7 +52,7 @@ class Judge:
         return Verdict.REFUSE
 
     def _opens_epoch(self, target: Configuration) -> Verdict:
-        """Judge a recovery: its signatures and nodes by the state exactly after the fork."""
+        """Judges a recovery's signatures and nodes by the state exactly after the fork."""
         with self.chain.snapshot() as state:
             height = state.applied_height or 0
             if height != target.warrant:
@@ -66,7 +66,7 @@ class Judge:
         return Verdict.ACCEPT
 
     def consortium(self, height: int) -> Consortium:
-        """Return the consortium exactly after a height."""
+        """Returns the consortium exactly after a height."""
         return Consortium.decode(self.chain.consortium_at(height))
 
 
@@ -75,7 +75,7 @@ class Governor:
     """Takes the leader's steps towards the agreed set, one at a time.
 
     Attributes:
-        judge: What this node's ledger says.
+        judge: Gives access to the consortium in this node's ledger.
         replica: This node's part in consensus.
         certified_height: Returns the newest certified height.
         call_for_another: Calls for another leader, as the operator may.
@@ -85,47 +85,47 @@ class Governor:
     replica: Replica
     certified_height: Callable[[], int]
     call_for_another: Callable[[], None]
-    _told: str = ""
+    _logged_reason: str = ""
     _waited: int = 0
-    _asked: int = 0
+    _transfers_tried: int = 0
     _overstayed: int = 0
 
     def step(self) -> None:
-        """As leader, propose the next configuration if one is due. Called again and again."""
+        """Proposes the next configuration if this node leads and one is due. Called regularly."""
         core, chain = self.replica.core, self.judge.chain
         leader = core.leader
         if leader is None or not self.replica.leads:
             self._watch(leader)
             return
         if load_configuration(chain).members != core.configuration.members:
-            return  # the ledger must know who orders, to know whose votes are still needed
+            return  # the ledger must first record the voters, to know whose votes are needed
         height = chain.consortium_changed_at
         consortium = self.judge.consortium(height)
         caught_up = {leader, *(node for node, each in core.progress.items() if each.caught_up)}
         agreed = agreed_nodes(consortium)
-        heirs = sorted(caught_up.intersection(core.configuration.voters, agreed))
+        candidates = sorted(caught_up.intersection(core.configuration.voters, agreed))
         if leader in agreed:
-            self._asked = 0
+            self._transfers_tried = 0
         elif core.transferee is not None:
             return
         try:
-            if leader not in agreed and self._asked < len(heirs):
-                # Newcomers may not know who leaves, and would hear nothing from such a leader. Each
-                # heir is asked once: one that does not take over must not hold up the step.
-                self._asked += 1
-                self.replica.transfer_to(heirs[self._asked - 1])
+            if leader not in agreed and self._transfers_tried < len(candidates):
+                # Newcomers may not know a leaving node, and would ignore such a leader. Each
+                # successor is tried once: one that does not take over must not delay the step.
+                self._transfers_tried += 1
+                self.replica.transfer_to(candidates[self._transfers_tried - 1])
                 return
             due = next_step(agreed, core.configuration, caught_up, successors(consortium))
-            self._take(due, height)
+            self._propose(due, height)
         except ConsensusError as error:
-            # Not now: the step before, the catching up or the election is not finished.
-            self._tell(str(error))
+            # The previous step, a catch-up or the election is not finished yet.
+            self._log_delay(str(error))
 
     def _watch(self, leader: NodeId | None) -> None:
-        """Call for another leader when the one there is should be gone.
+        """Calls for another leader if the current one has left the ledger and keeps leading.
 
-        Only a leader takes the step that ends its own part in ordering, so a member that was voted
-        out could otherwise lead for as long as it likes.
+        Only a leader can propose its own removal, so a member that was voted out could otherwise
+        lead for as long as it likes.
         """
         consortium = self.judge.consortium(self.judge.chain.consortium_changed_at)
         if leader not in {node.node_id for _, node in consortium.leaving}:
@@ -136,7 +136,7 @@ class Governor:
             logger.warning("a node that left the ledger still leads", extra={"leader": leader})
             self.call_for_another()
 
-    def _take(self, due: Step | None, height: int) -> None:
+    def _propose(self, due: Step | None, height: int) -> None:
         core = self.replica.core
         if due is None:
             self._waited = 0
@@ -144,17 +144,17 @@ class Governor:
         if self._may_need(set(core.configuration.voters).difference(due.voters), height):
             return
         core.propose_configuration(due.voters, due.learners, Index(height))
-        self._told, self._waited = "", 0
+        self._logged_reason, self._waited = "", 0
         logger.info("nodes that order change", extra={"voters": due.voters, "warrant": height})
         self.replica.advance()
 
-    def _may_need(self, going: Collection[NodeId], height: int) -> bool:
-        """Whether the change at a height may still have to be certified by those who go."""
+    def _may_need(self, leaving: Collection[NodeId], height: int) -> bool:
+        """Returns whether the leaving nodes may still be needed to certify this height."""
         self._waited += 1
-        return bool(going) and self.certified_height() < height and self._waited <= PATIENCE
+        return bool(leaving) and self.certified_height() < height and self._waited <= PATIENCE
 
-    def _tell(self, reason: str) -> None:
-        """Say once why a step waits."""
-        if reason != self._told:
-            self._told = reason
+    def _log_delay(self, reason: str) -> None:
+        """Logs why a step is delayed, once per reason."""
+        if reason != self._logged_reason:
+            self._logged_reason = reason
             logger.info("nodes that order change later", extra={"reason": reason})

@@ -4,26 +4,27 @@ from dataclasses import dataclass
 from typing import Final
 
 _TARGET_S: Final = 0.1
-"""Of executing a block: long enough that its fixed cost matters little."""
+"""The target time for executing a block: long enough that its fixed cost matters little."""
 _LEAST: Final = 5_000
-"""Some small transactions, however long blocks take."""
+"""The minimum work of a block, however long blocks take: a few small transactions."""
 
 
 @dataclass(slots=True)
 class Pace:
-    """The work for which this machine needs about the target time.
+    """The amount of work that this machine executes in about the target time.
 
     Attributes:
-        work: What the next block may cost, as `execution.work` counts.
+        work: The budget of the next block, in the units of `execution.work`.
     """
 
     work: int = 50_000
 
     def executed(self, work: int, took_s: float) -> None:
-        """Learn from a block, by the time of the processor.
+        """Adjusts the budget from the CPU time that a block took.
 
-        One that was not even half full says nothing, unless it took too long: most of its time is
-        the same for every block. A single one changes little, since it may have waited for others.
+        A block that was less than half full is ignored unless it took too long, because most of its
+        time is fixed cost. One block changes the budget only a little, since it may have waited for
+        other work.
         """
         if took_s > _TARGET_S or 2 * work >= self.work:
             fits = int(work * _TARGET_S / max(took_s, 1e-6))

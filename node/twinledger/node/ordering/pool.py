@@ -1,13 +1,14 @@
-"""What waits to be ordered: bounded, each transaction once, shared fairly among those who sign.
+"""The pool of pending transactions: bounded, without duplicates, shared fairly among authors.
 
-A transaction enters when a client or a peer brings it and leaves only when a block this node
-executed settles it, or block time passes its expiry. Which of them the leader was given is
-remembered by leadership (term and leader), so that a new leader is given all and nothing is lost
-with an old one.
+A transaction enters when a client or a peer submits it. It leaves only when a block that this node
+executed settles it, or block time passes its expiry. The pool remembers which transactions were
+handed to the current leadership (term and leader). A new leader is handed all of them again, so
+nothing is lost with an old one.
 
-Each transaction uses a part of the pool: of its number, its bytes or its work, whichever is the
-largest. Whoever brings many leaves room to others, and they take turns to be ordered. Those of whom
-the leader has refused something wait beside the others, whom that does not hold up.
+Each transaction uses a part of the pool: its share of the count, the bytes or the work, whichever
+is largest. An author with many transactions must leave room for others, and authors take turns to
+be ordered. Authors with a transaction that the leader refused wait in a separate queue, so that
+they do not delay the others.
 """
 
 import heapq
@@ -24,20 +25,20 @@ from twinledger.node.ordering.turns import Account, Turns
 
 RETRY_AFTER_FULL_US: Final = 200_000
 WORK_MAX: Final = 5_000_000
-"""Of all that waits, in microseconds: nobody waits for long behind it."""
+"""The work of all pending transactions, in microseconds, so that none waits for long."""
 _ORDERED_S: Final = 20.0
-"""A leader may take so long for a full pool. Small transactions cost much besides their work."""
+"""The time a leader may take for a full pool. Small transactions cost more than their work."""
 _NEXT_S: Final = 0.5
-"""How long a node that found no room may take to bring the same again."""
+"""How long a node that got POOL_FULL keeps its position in line while it retries."""
 _WHOLE: Final = 1 << 40
-"""The pool. Parts of it are integers, so that nothing is left of what was added and removed."""
+"""The size of the whole pool. Parts are integers, so that no rounding errors accumulate."""
 _TURN: Final = _WHOLE >> 10
-"""What is taken of one party before it is the next one's turn: some small transactions."""
+"""The part that one party may have ordered per turn: a few small transactions."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pending:
-    """One transaction that waits."""
+    """One pending transaction."""
 
     id: TransactionId
     raw: bytes
@@ -45,20 +46,20 @@ class Pending:
     work: int
     account: Account
     part: int
-    """Of the pool."""
+    """The part of the pool that it uses."""
     came_s: float
-    """When it came here; monotonic seconds."""
+    """When it arrived here, in monotonic seconds."""
     behind_s: float = 0.0
-    """How long a leader may take for what waited here when it came."""
+    """The time that a leader may take for the transactions that were pending when it arrived."""
     refusal: tuple[str, str] | None = None
-    """The last leader that did not take it, and the code it gave."""
+    """The last leader that refused it, and the error code."""
     number: int = 0
-    """Rises with each that comes."""
+    """Its sequence number in the order of arrival."""
 
 
 @dataclass(slots=True)
 class Pool:
-    """The waiting transactions, in the order they came."""
+    """The pending transactions, in the order of arrival."""
 
     max_transactions: int
     max_bytes: int
@@ -67,18 +68,20 @@ class Pool:
     _pending: dict[TransactionId, Pending] = field(default_factory=dict)
     _numbers: Iterator[int] = field(default_factory=itertools.count)
     _used: Counter[Hashable] = field(default_factory=Counter)
-    """The parts of the pool that parties use, identities, and each of these through one node; that
-    of all is at ()."""
+    """The parts in use: per party, per identity, and for each of these per forwarding node. The
+    total is under the key ().
+    """
     _by_expiry: list[tuple[int, TransactionId]] = field(default_factory=list)
-    """A heap. What was settled stays in it until it is half of all."""
+    """A heap. Settled transactions stay in it until they make up half of it."""
     _unhanded: Turns[TransactionId] = field(default_factory=lambda: Turns(_TURN))
-    """Those the current leadership has not been given."""
+    """The transactions that have not been handed to the current leadership."""
     _refused: Turns[TransactionId] = field(default_factory=lambda: Turns(_TURN))
-    """The same, of identities of whom it has refused something that waits."""
+    """The same, for identities with a pending transaction that this leadership refused."""
     _leadership: tuple[int, str] | None = None
     _next: dict[Hashable, dict[Hashable, float]] = field(default_factory=dict)
-    """Of each party the nodes through which it has nothing here and found no room, and until when
-    that counts."""
+    """Per party, the nodes that got POOL_FULL while they had none of its transactions here, each
+    with the time until which it keeps its position in line.
+    """
 
     def __len__(self) -> int:
         return len(self._pending)
@@ -87,12 +90,12 @@ class Pool:
         return transaction_id in self._pending
 
     def get(self, transaction_id: TransactionId) -> Pending | None:
-        """Return a waiting transaction."""
+        """Returns a pending transaction, or None."""
         return self._pending.get(transaction_id)
 
     @property
     def oldest(self) -> Pending | None:
-        """The transaction that has waited longest; None when none waits."""
+        """The transaction that has waited longest; None if the pool is empty."""
         return next(iter(self._pending.values()), None)
 
     def add(
@@ -103,7 +106,7 @@ class Pool:
         work: int,
         account: Account,
     ) -> None:
-        """Take charge of a transaction; nothing happens when it waits already.
+        """Adds a transaction; does nothing if it is already pending.
 
         Raises:
             LedgerError: POOL_FULL, with a retry delay.
@@ -139,7 +142,7 @@ class Pool:
         heapq.heappush(self._by_expiry, (expires_at_us, transaction_id))
 
     def remove(self, transaction_id: TransactionId) -> None:
-        """Forget a settled transaction."""
+        """Removes a settled transaction."""
         pending = self._pending.pop(transaction_id, None)
         if pending is None:
             return
@@ -151,7 +154,7 @@ class Pool:
             heapq.heapify(self._by_expiry)
 
     def follow(self, leadership: tuple[int, str] | None) -> None:
-        """Note who leads now; whoever else was given transactions counts no more."""
+        """Records the current leadership. After a change, all transactions are handed over again."""
         if leadership == self._leadership:
             return
         self._leadership = leadership
@@ -161,14 +164,14 @@ class Pool:
 
     @property
     def leadership(self) -> tuple[int, str] | None:
-        """Term and leader that what was taken was given to."""
+        """Term and leader under which the taken transactions were proposed."""
         return self._leadership
 
     def take(self, max_transactions: int, max_bytes: int, max_work: int) -> list[Pending]:
-        """Return what the leader is to be given next, and count it as given.
+        """Returns the next transactions for the leader, and marks them as handed over.
 
-        Parties take turns, and so do the identities of each; what one identity signed keeps its
-        order. At least one when any waits, however large.
+        Parties take turns, and so do the identities within each; the transactions of one identity
+        keep their order. Returns at least one if any is waiting, however large.
         """
         taken, size, work = list[Pending](), 0, 0
         while self._unhanded:
@@ -184,10 +187,10 @@ class Pool:
     def give_back(
         self, transaction_ids: Iterable[TransactionId], leadership: tuple[int, str] | None
     ) -> None:
-        """Count these as not given to the leader: it could not be reached, or did not order them.
+        """Queues transactions again that did not reach the leader, or that it did not order.
 
-        Nothing happens when another leads by now: all were to be given to that one anew, and maybe
-        have been.
+        Does nothing if the leadership has changed since: all transactions were queued again for the
+        new leader, and may already have been handed to it.
         """
         if leadership != self._leadership:
             return
@@ -197,9 +200,9 @@ class Pool:
     def hold_back(
         self, refused: dict[TransactionId, str], leadership: tuple[int, str] | None
     ) -> None:
-        """Have what the leader refused, with these codes, wait until `try_again`.
+        """Holds back the transactions that the leader refused, with their codes, until `try_again`.
 
-        Whatever else waits of the same identities waits behind it: what one signed keeps its order.
+        Other transactions of the same identities wait behind them, so that their order is kept.
         """
         if leadership is None or leadership != self._leadership:
             return
@@ -212,9 +215,9 @@ class Pool:
             self._refused.put_back(account, [*own, *self._unhanded.leave(account)], self._number)
 
     def try_again(self, max_transactions: int, max_bytes: int) -> int:
-        """Have some of those held back wait for the leader; return how many.
+        """Queues some held-back transactions for the leader again, and returns how many.
 
-        At least one when any is held back, however large.
+        At least one if any is held back, however large.
         """
         count, size = 0, 0
         while self._refused and count < max_transactions:
@@ -228,18 +231,18 @@ class Pool:
         return count
 
     def left_over(self, raws: Collection[bytes]) -> None:
-        """Have those ordered again for which a block had no room."""
+        """Queues the transactions again for which a block had no room."""
         if raws:
-            known = {pending.raw: pending.id for pending in self._pending.values()}
-            self.give_back((known[raw] for raw in raws if raw in known), self._leadership)
+            ids = {pending.raw: pending.id for pending in self._pending.values()}
+            self.give_back((ids[raw] for raw in raws if raw in ids), self._leadership)
 
     @property
     def waiting(self) -> bool:
-        """Whether there is anything the leader has not been given."""
+        """Whether any transaction is queued to be handed to the leader."""
         return bool(self._unhanded)
 
     def expired(self, block_time_us: int) -> Iterator[Pending]:
-        """Remove and yield those whose expiry block time has passed."""
+        """Removes and yields the transactions that have expired by this block time."""
         while self._by_expiry and self._by_expiry[0][0] < block_time_us:
             _, transaction_id = heapq.heappop(self._by_expiry)
             pending = self._pending.get(transaction_id)
@@ -250,12 +253,12 @@ class Pool:
     def _by_account(
         self, transaction_ids: Iterable[TransactionId]
     ) -> dict[Account, list[TransactionId]]:
-        """Return those that still wait, by whose they are."""
-        found = defaultdict[Account, list[TransactionId]](list)
+        """Groups the transactions that are still pending by account."""
+        groups = defaultdict[Account, list[TransactionId]](list)
         for transaction_id in transaction_ids:
             if transaction_id in self._pending:
-                found[self._pending[transaction_id].account].append(transaction_id)
-        return found
+                groups[self._pending[transaction_id].account].append(transaction_id)
+        return groups
 
     def _number(self, transaction_id: TransactionId) -> int:
         return self._pending[transaction_id].number
@@ -268,10 +271,10 @@ class Pool:
         )
 
     def _is_next(self, account: Account) -> bool:
-        """Whether no other node has waited longer for room for the same party.
+        """Returns whether no other node has waited longer for room for the same party.
 
-        A party that fills the pool through one node would else keep out what it signed and another
-        node brings, for as long as it likes; and that node would blame the leader.
+        Otherwise a party that fills the pool through one node could indefinitely keep out its own
+        transactions that another node forwards, and that node would blame the leader.
         """
         waiting, now_s = self._next.get(account.party, {}), self.now_s()
         for node, until_s in list(waiting.items()):
@@ -282,12 +285,12 @@ class Pool:
         return True
 
     def _has_room(self, account: Account, part: int) -> bool:
-        """Whether there is room for one more transaction of an identity.
+        """Returns whether there is room for one more transaction of an identity.
 
         A party may use as much as it leaves free, an identity as much as it leaves to its party,
-        and through one node as much as it leaves to itself. So there is always room for whoever has
-        nothing here, however many others want all (Choudhury and Hahne, "Dynamic queue length
-        thresholds", 1998).
+        and through one node as much as it leaves to itself. So there is always room for a party
+        that has nothing here, however greedy the others are (Choudhury and Hahne, "Dynamic queue
+        length thresholds", 1998).
         """
         free = _WHOLE - self._used[()]
         of_party = self._used[account.party]
@@ -307,5 +310,5 @@ class Pool:
 
 
 def _of_node(account: Account) -> Account:
-    """For whom the parts are counted that a party uses through one node."""
+    """Returns the key under which a party's use of the pool through one node is counted."""
     return account._replace(member=None)

@@ -1,13 +1,13 @@
-"""Parsing and signature checks, in threads, ahead of need, once for each transaction and node.
+"""Parsing and signature checks: in threads, ahead of execution, once per transaction and node.
 
-libsodium gives up the interpreter lock while it checks, so checks overlap with everything else. A
-transaction is prepared when a client brings it or when a leader's entry brings it, whichever comes
-first, and collected when its block is executed. What is kept is bounded; what was pushed out is
-prepared again.
+libsodium releases the interpreter lock while it verifies, so the checks overlap with other work. A
+transaction is prepared when it arrives from a client or in a leader's entry, whichever is first,
+and collected when its block is executed. The cache is bounded; evicted transactions are prepared
+again.
 
-Those who bring transactions take turns at the threads, as they do in the pool. What stands in a
-block waits for one turn of each of them at most, however much they bring. What nobody waits for any
-more is not prepared: callers could else leave more behind than there is memory for.
+Submitters take turns at the threads, as they do in the pool. The transactions of a block wait for
+at most one turn of each submitter, however much these submit. Transactions that nobody waits for
+any more are not prepared: otherwise callers could leave more behind than fits in memory.
 """
 
 import threading
@@ -24,24 +24,24 @@ from twinledger.ledger.limits import Limits
 from twinledger.node.ordering.turns import Account, Turns
 
 CHUNK = 32
-"""Transactions a thread takes at a time at most: enough to make the hand-over cheap."""
+"""The most transactions that a thread takes at a time: enough to make the hand-over cheap."""
 MAX_INLINE = 2
-"""So few are prepared at once by whoever asks: handing them to a thread costs more than they do."""
+"""Up to this many are prepared inline by the caller, which is cheaper than using a thread."""
 MAX_INLINE_BYTES = 2 << 10
-"""And so small: reading 1 KiB may take more than a millisecond, in which the event loop stands."""
+"""The size limit for inline work: parsing 1 KiB may block the event loop for over 1 ms."""
 MAX_KEPT_BYTES = 128 << 20
 READ_FACTOR = 20
-"""A transaction that was read takes up to so many times its bytes: a value of empty lists does."""
+"""A parsed transaction takes up to this many times its bytes, as a value of empty lists does."""
 
 BLOCKS: Final = Account((), ())
-"""For whom the transactions of blocks are prepared. That costs nothing: its turn does not end."""
+"""The account for the transactions of blocks. It is charged nothing, so its turn never ends."""
 _TURN: Final = 64 << 10
-"""Bytes that are prepared for one party before it is the next one's turn."""
+"""The bytes that are prepared for one party per turn."""
 _CHECK_BYTES: Final = 1 << 10
-"""A signature takes about as long to check as so many bytes to read."""
+"""Verifying a signature takes about as long as parsing this many bytes."""
 
 Begun = tuple[Future[list[Prepared]], int]
-"""What holds a prepared transaction once it is done, and its position there."""
+"""The future that will hold a prepared transaction, and its position in the result."""
 
 
 @dataclass(slots=True, eq=False, weakref_slot=True)
@@ -53,11 +53,11 @@ class _Chunk:
     account: Account
     prepared: Future[list[Prepared]] = field(default_factory=Future)
     callers: int = 0
-    """Who wait for it, beside blocks."""
+    """The number of callers that wait for it, not counting blocks."""
 
 
 def _chunks(raws: Iterable[bytes]) -> Iterator[list[bytes]]:
-    """Split transactions so that nobody waits long for a thread: a large one may take 0.1 s."""
+    """Splits transactions so that nobody waits long for a thread: a large one may take 0.1 s."""
     chunk, size = list[bytes](), 0
     for raw in raws:
         if chunk and (len(chunk) == CHUNK or size + len(raw) > _TURN):
@@ -82,22 +82,23 @@ class Preparation:
     chain_id: bytes
     _lock: threading.Lock = field(default_factory=threading.Lock)
     _kept: "OrderedDict[bytes, Begun]" = field(default_factory=OrderedDict)
-    """Those that are done or under way."""
+    """The transactions that are prepared or being prepared."""
     _kept_bytes: int = 0
-    """At most what they take once they are read."""
+    """An upper bound of their memory once they are parsed."""
     _begun: dict[bytes, Begun] = field(default_factory=dict)
-    """Those that have not had their turn. They take no more than their bytes, which open calls and
-    blocks hold; pushed out, they would be prepared twice."""
+    """The transactions that wait for a thread. They take only their raw bytes, which open calls and
+    blocks hold anyway. They are never evicted, or they would be prepared twice.
+    """
     _turns: Turns[_Chunk] = field(default_factory=lambda: Turns(_TURN))
     _waiting: dict[Future[list[Prepared]], _Chunk] = field(default_factory=dict)
-    """The same, by what will hold them."""
-    _called: int = 0
-    """Calls of threads that are to come: one for each of those, or more."""
+    """The chunks that wait for a thread, by their future."""
+    _submitted: int = 0
+    """Tasks submitted to the executor and not yet started: at least one per waiting chunk."""
 
     def start(self, raws: Iterable[bytes], account: Account = BLOCKS) -> list[Begun]:
-        """Begin preparing those that are not prepared or under way; return where each will be.
+        """Starts preparing the transactions that are new, and returns a handle for each of `raws`.
 
-        `account` is whoever brings them.
+        `account` identifies the submitter.
         """
         wanted = list(raws)
         with self._lock:
@@ -110,16 +111,17 @@ class Preparation:
                     self._start_chunk(_Chunk(chunk, limits, account))
             begun = [self._kept.get(raw) or self._begun[raw] for raw in wanted]
             if account == BLOCKS:
-                self._hurry(future for future, _ in begun)
-            self._push_out()
+                self._prioritize(future for future, _ in begun)
+            self._evict()
         return begun
 
     @contextmanager
     def awaited(self, begun: Iterable[Begun]) -> Iterator[None]:
-        """Have these prepared for a caller as long as it waits; for the event loop.
+        """Keeps these transactions queued while the caller waits for them. For the event loop.
 
-        Whatever has not had its turn when its last caller leaves is given up, unless a block holds
-        it. Nothing that is done is held here: read, a transaction may take fifty times its size.
+        A chunk that has not started when its last caller leaves is abandoned, unless a block needs
+        it. No finished result is referenced here: a parsed transaction may take fifty times its
+        size.
         """
         with self._lock:
             futures = {future for future, _ in begun}
@@ -133,11 +135,11 @@ class Preparation:
                 self._count(chunks, -1)
 
     def collect(self, raws: Iterable[bytes]) -> list[Prepared]:
-        """Return the prepared transactions, waiting for them as needed; not for the event loop."""
+        """Returns the prepared transactions, blocking as needed. Not for the event loop."""
         return [future.result()[position] for future, position in self.start(raws)]
 
     def forget(self, raws: Iterable[bytes]) -> None:
-        """Drop those whose block has been executed, or which nobody will propose."""
+        """Drops transactions whose block has been executed, or which nobody will propose."""
         with self._lock:
             for raw in raws:
                 self._begun.pop(raw, None)
@@ -158,30 +160,30 @@ class Preparation:
         self._turns.add(chunk.account, chunk)
         for position, raw in enumerate(chunk.raws):
             self._begun[raw] = (chunk.prepared, position)
-        if self._called < len(self._waiting):
-            self._called += 1
+        if self._submitted < len(self._waiting):
+            self._submitted += 1
             self.executor.submit(self._prepare_next)
 
     def _count(self, chunks: "Iterable[ref[_Chunk]]", callers: int) -> None:
         for chunk in filter(None, (each() for each in chunks)):
             chunk.callers += callers
             if not chunk.callers and chunk.account != BLOCKS and chunk.prepared in self._waiting:
-                self._give_up(chunk)
+                self._abandon(chunk)
 
-    def _give_up(self, chunk: _Chunk) -> None:
+    def _abandon(self, chunk: _Chunk) -> None:
         del self._waiting[chunk.prepared]
         self._turns.remove(chunk.account, chunk)
         self._end_waiting(chunk)
 
     def _end_waiting(self, chunk: _Chunk) -> list[bytes]:
-        """Return those of a chunk that nobody has forgotten meanwhile."""
+        """Dequeues and returns the transactions of a chunk that have not been dropped meanwhile."""
         own = [raw for raw in chunk.raws if self._begun.get(raw, (None,))[0] is chunk.prepared]
         for raw in own:
             del self._begun[raw]
         return own
 
-    def _hurry(self, futures: Iterable[Future[list[Prepared]]]) -> None:
-        """Have what somebody brought and a block holds wait as the block does."""
+    def _prioritize(self, futures: Iterable[Future[list[Prepared]]]) -> None:
+        """Gives queued chunks the priority of blocks, because a block needs their transactions."""
         for future in futures:
             chunk = self._waiting.get(future)
             if chunk is not None and chunk.account != BLOCKS:
@@ -190,9 +192,9 @@ class Preparation:
                 self._turns.add(BLOCKS, chunk)
 
     def _prepare_next(self) -> None:
-        """Prepare the chunk whose turn it is, if any is left, in a thread."""
+        """Prepares the chunk whose turn it is, if any is left. Runs in a thread."""
         with self._lock:
-            self._called -= 1
+            self._submitted -= 1
             if not self._turns:
                 return
             chunk = self._turns.next()
@@ -200,12 +202,12 @@ class Preparation:
             positions = {raw: position for position, raw in enumerate(chunk.raws)}
             for raw in self._end_waiting(chunk):
                 self._keep(raw, chunk.prepared, positions[raw])
-            self._push_out()
+            self._evict()
             cost = sum(_CHECK_BYTES + len(raw) for raw in chunk.raws)
             self._turns.take(chunk.account, chunk, 0 if chunk.account == BLOCKS else cost)
         try:
             chunk.prepared.set_result(_prepare_all(chunk.raws, chunk.limits, self.chain_id))
-        except BaseException as error:  # whoever waits for it is told
+        except BaseException as error:  # passed on to those who wait for the chunk
             chunk.prepared.set_exception(error)
             raise
 
@@ -213,7 +215,7 @@ class Preparation:
         self._kept[raw] = (future, position)
         self._kept_bytes += READ_FACTOR * len(raw)
 
-    def _push_out(self) -> None:
+    def _evict(self) -> None:
         while self._kept_bytes > MAX_KEPT_BYTES:
             self._drop(next(iter(self._kept)))
 

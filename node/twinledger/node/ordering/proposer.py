@@ -1,17 +1,19 @@
-"""Gets waiting transactions ordered: the leader makes blocks, a follower forwards to the leader.
+"""Gets pending transactions ordered: the leader makes blocks, a follower forwards to the leader.
 
-Several calls to the leader are under way at a time: it may be far away, and what comes here does
-not wait for its answers. They arrive about in the order in which they leave. That is no promise:
-clients send what needs an earlier transaction when they have the outcome of that one.
+Several calls to the leader are in flight at a time, because it may be far away and new transactions
+should not wait for its answers. The calls arrive roughly in the order in which they were sent, but
+that is not guaranteed: a client sends a dependent transaction only when it has the outcome of the
+earlier one.
 
-No refusal of the leader's is final by itself: a transaction goes on waiting, and is offered again,
-unless the checks that let it in here refuse it by now, too.
+A refusal by the leader is never final by itself. The transaction stays pending and is offered
+again, unless this node's own admission checks now refuse it too.
 
-A block holds what is waiting when there is room for one more in flight, never what a timer says.
-Whoever comes next waits for all that is in flight, so that is bounded by its work, too: others must
-not wait for several of the dearest transactions that one identity can sign.
-A new leader proposes nothing until it has executed its own no-op: then it has seen every
-transaction of earlier leaders, and no transaction can stand in two blocks.
+A block is made of the pending transactions as soon as there is room for one more in flight; no
+timer is involved. A new transaction waits for all blocks in flight, so their total work is bounded
+too: others must not wait for several of the most expensive transactions that one identity can sign.
+
+A new leader proposes nothing until it has executed its own no-op. By then it has seen every
+transaction of earlier leaders, so no transaction can end up in two blocks.
 """
 
 import asyncio
@@ -34,24 +36,28 @@ from twinledger.v1.peer_service_pb2 import ForwardRefusal
 
 _FORWARD_TRANSACTIONS: Final = 1000
 FORWARD_BYTES: Final = 4 << 20
-"""Of transactions in one call to the leader."""
+"""The most bytes of transactions in one call to the leader."""
 _FORWARD_LESS: Final = 16
-"""So many times less after it did not answer in time: it may need longer for a full call."""
+"""Calls shrink by this factor after a failed one: the leader may need longer for a full call."""
 _CALLS: Final = 16
-"""To the leader at a time: so many are under way while it answers after 0.3 s."""
-_APART_S: Final = 0.02
-"""From one call to the next while the leader has not answered, unless more waits than one holds: a
-call costs more than the few transactions that come meanwhile. Nearer leaders answer sooner."""
+"""The most calls in flight to the leader: enough for a leader that answers after 0.3 s."""
+_CALL_INTERVAL_S: Final = 0.02
+"""The pause between calls while the leader has not answered, unless more is pending than one call
+holds. A call costs more than the few transactions that arrive in this time. Nearer leaders answer
+sooner.
+"""
 _RETRY_S: Final = 0.1
 _AGAIN_S: Final = 0.2
-"""After a refusal, whatever the leader says: then it is offered some of what it refused again."""
+"""The pause before refused transactions are offered again, whatever delay the leader names."""
 _AGAIN_LESS: Final = 16
-"""So many times less than a call may hold at first, and twice as much each time it takes all: it
-reads what it refuses, too."""
+"""The first retry is smaller than a full call by this factor, and doubles each time the leader
+accepts all of it: the leader has to parse the transactions that it refuses, too.
+"""
 _NO_CODE: Final = "a code that does not exist"
 _FULL_BLOCKS: Final = 3
-"""Of work, in flight. One is executed; the others are on their way for twice as long, which is time
-for a round trip around the world."""
+"""The work in flight, in full blocks. One is being executed; the others travel for twice as long,
+which is enough for a round trip around the world.
+"""
 
 logger = logging.getLogger(__name__)
 
@@ -66,14 +72,14 @@ class _Proposed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Call:
-    """Transactions on their way to the leader."""
+    """Transactions in flight to the leader."""
 
     pending: Sequence[Pending]
     size: int
     part: int
-    """Of what a call may hold it was given one part in so many."""
+    """The divisor by which this call's size limit was reduced."""
     again: bool
-    """Whether it was to have some that the leader had refused."""
+    """Whether it was meant to include transactions that the leader had refused."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -89,22 +95,22 @@ class Proposer:
     """Settles the transactions that the leader refused and that this node now refuses too."""
     pace: Pace = field(default_factory=Pace)
     _forward_part: int = 1
-    """What is forwarded in one call is at most all that it may hold, divided by this."""
+    """The divisor by which the size limit of the next call is reduced."""
     _again_s: float = 0.0
-    """When the leader is offered again what it refused; monotonic seconds."""
+    """When refused transactions are next offered again, in monotonic seconds."""
     _again_part: int = _AGAIN_LESS
-    """What is offered again at a time is at most all that a call may hold, divided by this."""
+    """The divisor of a full call that limits how many are offered again at a time."""
     _calls: "dict[asyncio.Task[None], _Call]" = field(default_factory=dict)
-    """Those that are not over, all to the present leader."""
+    """The unfinished calls, all to the current leader."""
     _next_call_s: float = 0.0
-    """When another one may begin before the leader has answered; monotonic seconds."""
-    _named: tuple[int, str] | None = None
-    """The newest leadership that was logged for refusing what is right."""
+    """When another call may begin without an answer from the leader, in monotonic seconds."""
+    _logged: tuple[int, str] | None = None
+    """The latest leadership that was logged for refusing valid transactions."""
     _waiting: asyncio.Event = field(default_factory=asyncio.Event)
     _in_flight: list[_Proposed] = field(default_factory=list)
 
     def wake(self) -> None:
-        """Look again: something waits, a block was executed, or the leadership changed."""
+        """Called when a transaction arrived, a block was executed, or the leadership changed."""
         if self.pool.leadership != self.replica.leadership:
             for call in self._calls:
                 call.cancel()
@@ -115,7 +121,7 @@ class Proposer:
             self._waiting.set()
 
     async def run(self) -> None:
-        """Forward to the leader whenever this node does not lead."""
+        """Forwards transactions to the leader whenever this node does not lead."""
         async with asyncio.TaskGroup() as calls:
             while True:
                 await self._waiting.wait()
@@ -132,15 +138,15 @@ class Proposer:
 
     def _propose(self) -> None:
         proposed = False
-        while self.pool.waiting and self._room():
+        while self.pool.waiting and self._has_room():
             if (time_us := self.replica.block_time_us()) is None:
-                break  # looked at again with the next housekeeping
+                break  # retried at the next housekeeping
             pending = self._take_block()
             body = BlockBody(time_us, tuple(p.raw for p in pending)).encode()
             try:
                 self.replica.propose(body)
             except (NotLeader, ProposalsFull, TransferInProgress):
-                # It stays in the pool: the next executed block or leadership wakes us again.
+                # They stay in the pool: the next executed block or leadership wakes us again.
                 self.pool.give_back((p.id for p in pending), self.pool.leadership)
                 break
             work, height = sum(p.work for p in pending), self.replica.core.last_index
@@ -149,7 +155,7 @@ class Proposer:
         if proposed:
             self.replica.advance()
 
-    def _room(self) -> bool:
+    def _has_room(self) -> bool:
         executed, leadership = self.feed.height, self.pool.leadership
         self._in_flight = [
             block
@@ -172,7 +178,7 @@ class Proposer:
         return leader if leader in self.replica.transport.peers else None
 
     def _may_call(self) -> bool:
-        """Whether the leader may be given more now."""
+        """Returns whether another call to the leader may begin now."""
         return not self._calls or (
             self.pool.now_s() >= self._next_call_s
             and len(self._calls) < _CALLS // self._forward_part
@@ -180,9 +186,9 @@ class Proposer:
         )
 
     def _try_again(self) -> bool:
-        """Have some of what the leader refused wait for it again; return whether any does.
+        """Queues some refused transactions again, and returns whether there were any.
 
-        What becomes of them says how many the next ones may be.
+        Their outcome decides the size of the next retry.
         """
         trying = any(call.again for call in self._calls.values())
         if trying or self.pool.now_s() < self._again_s:
@@ -194,8 +200,8 @@ class Proposer:
         part = self._forward_part
         pending = self.pool.take(_FORWARD_TRANSACTIONS // part, FORWARD_BYTES // part, WORK_MAX)
         if not self.pool.waiting:
-            self._next_call_s = self.pool.now_s() + _APART_S
-            asyncio.get_running_loop().call_later(_APART_S, self._waiting.set)
+            self._next_call_s = self.pool.now_s() + _CALL_INTERVAL_S
+            asyncio.get_running_loop().call_later(_CALL_INTERVAL_S, self._waiting.set)
         return _Call(pending, sum(len(each.raw) for each in pending), part, again)
 
     def _ended(self, task: "asyncio.Task[None]") -> None:
@@ -206,7 +212,7 @@ class Proposer:
         leadership, pending = self.pool.leadership, call.pending
         try:
             refusals = await peer.forward([p.raw for p in pending])
-            refused = _read(refusals, pending)
+            refused = _refusal_codes(refusals, pending)
         except LedgerError as error:
             logger.warning(
                 "could not forward to the leader", extra={"leader": leader, "reason": error.detail}
@@ -222,33 +228,33 @@ class Proposer:
             self._again_s = self.pool.now_s() + _AGAIN_S
             asyncio.get_running_loop().call_later(_AGAIN_S, self._waiting.set)
             self._again_part = _AGAIN_LESS
-            # Of a transaction that found no room nothing was said.
+            # POOL_FULL says nothing about the transaction itself.
             full = Code.POOL_FULL.value
             faulted = [p for p in pending if refused.get(p.id, full) != full]
             await self.judge(faulted)
-            self._name(
+            self._log_refusals(
                 leader, [f"{p.id.hex()}: {refused[p.id]}" for p in faulted if p.id in self.pool]
             )
         elif call.again:
             self._again_part = max(1, self._again_part // 2)
 
-    def _name(self, leader: NodeId, refused: Sequence[str]) -> None:
-        """Log who refused what this node finds right, once in each term."""
-        if refused and self._named != self.pool.leadership:
-            self._named = self.pool.leadership
+    def _log_refusals(self, leader: NodeId, refused: Sequence[str]) -> None:
+        """Logs, once per term, that the leader refuses transactions that are valid here."""
+        if refused and self._logged != self.pool.leadership:
+            self._logged = self.pool.leadership
             logger.warning(
                 "the leader refuses what this node finds right",
                 extra={"leader": leader, "refused": refused[0], "count": len(refused)},
             )
 
 
-def _read(
+def _refusal_codes(
     refusals: Sequence[ForwardRefusal], pending: Sequence[Pending]
 ) -> dict[TransactionId, str]:
-    """Return the codes of what a leader refused. It may have sent anything.
+    """Returns the error codes of the refused transactions, from a leader's untrusted answer.
 
     Raises:
-        LedgerError: MALFORMED, when this is no answer to what it was sent.
+        LedgerError: MALFORMED, if the answer does not fit the request.
     """
     refused = dict[TransactionId, str]()
     for refusal in refusals:

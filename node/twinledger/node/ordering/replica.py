@@ -1,8 +1,8 @@
-"""The loop around the consensus core: what goes in, and what is done with what comes out.
+"""The driver of the consensus core: it feeds in ticks and messages, and carries out the work.
 
-The core is touched only by the event loop. Appends leave while the log is being written (the
-dissertation's section 10.2.1); what depends on durability leaves after the sync. Any fault of the
-disk or of the core itself stops the node: neither is ever retried.
+Only the event loop touches the core. Appends are sent while the log is being written (dissertation,
+section 10.2.1); messages that depend on durability are sent after the sync. Any fault of the disk
+or of the core stops the node and is never retried.
 """
 
 import asyncio
@@ -35,15 +35,15 @@ from twinledger.node.peers.transport import Transport
 from twinledger.storage.folder.peer_memory import PeerMemory
 from twinledger.storage.log.store import LogStore
 
-_PACE_S: Final = 0.5
-"""How often elections are suited to the distance of the other nodes, which seldom changes."""
+_ROUND_TRIPS_EVERY_S: Final = 0.5
+"""How often the core gets the round-trip times to the other nodes, which seldom change."""
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
 class Withheld:
-    """Blocks of a leader are not taken yet: their time has not come."""
+    """A leader whose blocks are not accepted yet because their time is in the future."""
 
     leadership: tuple[int, str]
     ahead_us: int
@@ -83,9 +83,9 @@ class Replica:
     blocks: DecodedBlocks = field(default_factory=DecodedBlocks)
     arrivals: Arrivals = field(default_factory=Arrivals)
     first_index_led: int = 0
-    """The index of the no-op of the term this node leads; older entries end below it."""
+    """The index of the no-op of the term that this node leads; older terms end below it."""
     withheld: Withheld | None = None
-    """The newest such blocks, until later ones are taken."""
+    """The latest case of withheld blocks; cleared when later blocks are accepted."""
     _persists: list[Persist] = field(default_factory=list)
     _persist_waits: asyncio.Event = field(default_factory=asyncio.Event)
     _leadership: tuple[int, NodeId | None, bool] = (0, None, False)
@@ -94,17 +94,17 @@ class Replica:
     _fault: asyncio.Future[None] = field(default_factory=asyncio.Future)
 
     async def run(self) -> None:
-        """Tick and write for ever; ends by cancellation, or raises what must stop the node."""
+        """Ticks and writes until it is cancelled, or raises an error that must stop the node."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._tick(), name="ticks")
-            group.create_task(self._suit_distance(), name="distance")
+            group.create_task(self._report_round_trips(), name="distance")
             group.create_task(self._write(), name="log writer")
             group.create_task(self._watch_for_faults(), name="faults")
             self.advance()
 
     @property
     def clock(self) -> Clock:
-        """What time it is."""
+        """This node's clock."""
         return self.transport.clock
 
     @property
@@ -119,7 +119,7 @@ class Replica:
         return None if leader is None else (self.core.term, leader)
 
     def step(self, message: Message) -> None:
-        """Take a message from a peer."""
+        """Passes a peer's message to the core."""
         if self._halted or self.defiance.refuses(message):
             return
         if isinstance(message, Append):
@@ -127,11 +127,11 @@ class Replica:
         self._guarded(lambda: self.core.step(message))
 
     def undecided(self, message: Append) -> tuple[Entry, ...]:
-        """Return the entries of an Append that may be news: to look into others would be waste.
+        """Returns the entries of an Append that may be new, and so are worth decoding.
 
-        An Append that leaves a gap is refused whatever it carries, and what is committed here is
-        known. A node that catches up is sent much of both. Nor does it matter what somebody sends
-        who was not elected: reading a payload may take a quarter of a second.
+        An Append that leaves a gap is rejected whatever it carries, and committed entries are known
+        already; a node that catches up receives many of both. Entries from a node that was not
+        elected are skipped too: decoding a payload may take a quarter of a second.
         """
         core = self.core
         elected = message.term == core.term and message.sender == core.elected
@@ -140,21 +140,22 @@ class Replica:
         return message.entries[max(0, self.core.commit - message.previous_index) :]
 
     def block_time_us(self) -> int | None:
-        """Return the time for a new block; None while too few voters would take one."""
+        """Returns the time for a new block; None while too few voters would accept one."""
         voters = self.core.configuration.voters
         others = [node for node in voters if node != self.core.leader]
         needed = len(others) - (len(voters) - 1) // 2
         return self.clock.block_time_us(others, needed, self.limits().max_clock_lead_us)
 
     def propose(self, payload: bytes) -> None:
-        """Append a block as leader; raises what Raft.propose raises."""
+        """Appends a block as leader; raises what Raft.propose raises."""
         self.core.propose(payload)
 
     def successor_in_time(self) -> NodeId | None:
-        """Whom to hand the lead because too few would take a block of this node's time.
+        """Returns a node to hand over to if too few voters would accept this node's block times.
 
-        All take those of a node whose clock is behind. None also while a clock is not known yet.
-        That clock may be the wrong one, by any amount: decision 0027 says why it is followed.
+        It is a node whose clock is behind, because all nodes accept its blocks. Returns None also
+        while some clock is still unknown. The successor's clock may be the wrong one, by any
+        amount: decision 0027 explains why it is followed.
         """
         if not self.leads or self.block_time_us() is not None:
             return None
@@ -165,7 +166,7 @@ class Replica:
         return self.furthest_voter([node for node in ahead_us if ahead_us[node] < -lead_us])
 
     def furthest_voter(self, among: Collection[NodeId] | None = None) -> NodeId | None:
-        """Who of the other voters that may lead holds most of the log; None without any."""
+        """Returns the connected, unbanned voter with the longest matching log, or None."""
         peers = self.transport.peers
         matches = {
             node: progress.match
@@ -179,12 +180,12 @@ class Replica:
         return max(matches, key=lambda node: matches[node], default=None)
 
     def transfer_to(self, node: NodeId) -> None:
-        """Begin to hand leadership to a node; raises what Raft.transfer_leadership raises."""
+        """Begins to hand leadership to a node; raises what Raft.transfer_leadership raises."""
         self.core.transfer_leadership(node)
         self.advance()
 
     def transfer_leadership(self) -> None:
-        """Hand leadership to the peer that is furthest, if any is reachable; else keep it."""
+        """Begins to hand leadership to the most up-to-date voter, if any is reachable."""
         furthest = self.furthest_voter()
         if furthest is None:
             return
@@ -194,7 +195,7 @@ class Replica:
             logger.warning("leadership stays here", extra={"reason": str(error)})
 
     async def hand_over(self) -> None:
-        """Hand over leadership and wait until it is gone or the attempt is over."""
+        """Hands over leadership, and waits until that has succeeded or failed."""
         self.transfer_leadership()
         for _ in range(self.max_hand_over_ticks):
             if not self.leads or self.core.transferee is None:
@@ -202,53 +203,53 @@ class Replica:
             await asyncio.sleep(self.tick_s)
 
     def read_index(self, context: bytes) -> None:
-        """Ask from which height a read may be served; raises what Raft.read_index raises."""
+        """Requests the height from which a read may be served; raises as Raft.read_index does."""
         self.core.read_index(context)
         self.advance()
 
     def applied(self, index: Index) -> None:
-        """Tell the core that everything up to this height is executed."""
+        """Notifies the core that everything up to this height is executed."""
         self._guarded(lambda: self.core.applied(index))
 
     def snapshot_failed(self, offer: SnapshotToInstall) -> None:
-        """Tell the core that an offered snapshot came to nothing."""
+        """Notifies the core that an offered snapshot could not be installed."""
         self._guarded(lambda: self.core.snapshot_failed(offer.snapshot))
 
     def halt_for(self, offer: SnapshotToInstall) -> bool:
-        """Take and say nothing more, if this snapshot is still wanted; return whether it is.
+        """Halts the core if this snapshot is still wanted, and returns whether it is.
 
-        What the log holds above the snapshot's place, or in it, is about to go. None of that was
-        ever committed, or the core would not want the snapshot any more; but nothing may be added
-        to it and acknowledged from now on.
+        The log's entries at and above the snapshot's index are about to be discarded. None of them
+        was ever committed, or the core would no longer want the snapshot; but from now on no entry
+        may be added and acknowledged.
         """
         wanted = self.core.pending_snapshot == offer.snapshot
         self._halted = self._halted or wanted
         return wanted
 
     def lost(self, peer: NodeId) -> None:
-        """Tell the core that messages to a peer were lost."""
+        """Notifies the core that messages to a peer were lost."""
         self._guarded(lambda: self.core.unreachable(peer))
 
     def hung_up(self, peer: NodeId) -> None:
-        """Tell the core that the last stream on which a peer sends to us is gone."""
+        """Notifies the core that the last stream on which a peer sends to us is gone."""
         self._guarded(lambda: self.core.disconnected(peer))
 
     def defy(self, leader: NodeId) -> None:
-        """Neither follow nor elect the leader for a while, as if what it sends were lost.
+        """Bans the leader: this node neither follows nor elects it for a while.
 
-        To the core this is a cut between the two, which it bears whoever is right.
+        To the core this is a network cut between the two, which is safe whoever is right.
         """
         self.defiance.begin(leader)
         self.hung_up(leader)
 
     def note_acknowledged(self, memory: PeerMemory) -> None:
-        """As leader, remember what peers acknowledged of what is committed."""
+        """Records, as leader, how much of the committed log each peer has acknowledged."""
         if self.leads:
             for node, progress in self.core.progress.items():
                 memory.acknowledged(node, min(progress.match, self.core.commit))
 
     def advance(self) -> None:
-        """Do everything the core wants done now."""
+        """Carries out all pending work of the core."""
         core = self.core
         if self._halted:
             return
@@ -270,11 +271,11 @@ class Replica:
         self._notice_leadership()
 
     def _guarded(self, change: Callable[[], None]) -> None:
-        """Change the core and go on; a fault of the core stops the node, whoever called."""
+        """Changes the core and advances. A fault of the core stops the node, whoever called."""
         try:
             change()
             self.advance()
-        except Exception as error:  # noqa: BLE001 - handed on: it ends the run
+        except Exception as error:  # noqa: BLE001 - passed on to `run`, which it ends
             if not self._fault.done():
                 self._fault.set_exception(error)
 
@@ -291,13 +292,13 @@ class Replica:
                 self.core.tick()
                 self.advance()
 
-    async def _suit_distance(self) -> None:
+    async def _report_round_trips(self) -> None:
         while True:
             seconds = self.transport.round_trips()
             self.core.set_round_trips(
                 {node: math.ceil(each / self.tick_s) for node, each in seconds.items()}
             )
-            await asyncio.sleep(_PACE_S)
+            await asyncio.sleep(_ROUND_TRIPS_EVERY_S)
 
     async def _write(self) -> None:
         loop = asyncio.get_running_loop()
@@ -317,11 +318,11 @@ class Replica:
             when_files_open(self.log.write, persist)
 
     def _withhold_future(self, message: Append) -> Append:
-        """Cut off entries whose block time leads this node's clock by too much.
+        """Cuts off the entries whose block time is too far ahead of this node's clock.
 
-        The core acknowledges only what the message still carries; the leader sends the rest again,
-        and by then the clocks may agree. What others have executed is taken whatever its time is:
-        most clocks may have been wrong while this node was away.
+        The core acknowledges only the entries that remain. The leader sends the rest again, and by
+        then the clocks may agree. Blocks that other nodes have executed are accepted whatever their
+        time: most clocks may have been wrong while this node was away.
         """
         undecided = self.undecided(message)
         latest_us = self.clock.now_us() + self.limits().max_clock_lead_us

@@ -1,8 +1,8 @@
-"""Taking charge of transactions: what a client's submission passes before it may wait for a block.
+"""Admission of transactions: the checks that a submission passes before it enters the pool.
 
-Every check here is a courtesy that keeps rubbish out of blocks; execution repeats each one that
-matters. A transaction that is on the ledger already answers with its receipt, one that waits joins
-those who wait for it: submitting again is always safe.
+These checks only keep useless transactions out of blocks; execution repeats each one that matters.
+Submitting again is always safe: a transaction that is already on the ledger is answered with its
+receipt, and for a pending one the caller joins those who wait for it.
 """
 
 import asyncio
@@ -37,21 +37,21 @@ from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 
 _REFUSED: Final = Account("refused", "")
-"""For whom is prepared again what the leader refused."""
+"""The account under which transactions that the leader refused are prepared again."""
 _EXPIRED_KEPT: Final = 100_000
-"""Expired transactions remembered, so that their status can be told."""
+"""How many expired transactions are remembered, so that their status can be reported."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settled:
-    """A transaction used up its id in an executed block.
+    """A transaction whose id was consumed in an executed block.
 
     Attributes:
-        height: The block.
-        index: The transaction's position in it.
+        height: The block's height.
+        index: The transaction's position in the block.
         block_time_us: The block's time.
-        receipt: What became of it.
-        refusal: Why it had no effect, as this node found; None when it was committed.
+        receipt: The transaction's receipt.
+        refusal: This node's explanation of why it had no effect; None if it was committed.
     """
 
     height: int
@@ -77,7 +77,7 @@ Standing = Settled | Expired | Waiting
 
 @dataclass(slots=True, kw_only=True)
 class Submission:
-    """Admits transactions to the pool and tells what became of them."""
+    """Admits transactions to the pool and reports their outcomes."""
 
     chain: ChainStore
     pool: Pool
@@ -87,29 +87,30 @@ class Submission:
     limits: Callable[[], Limits]
     block_time_us: int
     refusing: Callable[[], LedgerError | None]
-    """Why nothing is taken now: stopping, or the disk is low; None when all is well."""
+    """Returns why nothing is accepted now (stopping, or low disk space), or None."""
     _complete_from_us: int = field(init=False)
-    """This node knows the ids of all executed transactions that expire then or later: those that
-    expired before it started it may have forgotten."""
+    """This node knows the ids of all executed transactions that expire at this time or later. It
+    may have forgotten those that expired before it started.
+    """
     _expired: "OrderedDict[TransactionId, None]" = field(default_factory=OrderedDict)
 
     def __post_init__(self) -> None:
         self._complete_from_us = self.block_time_us
 
     def preparing(self, raws: Sequence[bytes], caller: Account) -> AbstractContextManager[None]:
-        """Begin to check transactions that will be submitted; what is left ends with the caller."""
+        """Starts preparing transactions ahead of `submit`; unstarted work ends with the context."""
         return self.preparation.awaited(self.preparation.start(raws, caller))
 
     async def submit(
         self, raws: Sequence[bytes], caller: Account
     ) -> list[tuple[TransactionId, Standing | Location | LedgerError]]:
-        """Take charge of transactions; return where each stands now, or why it was refused.
+        """Admits transactions, and returns the status of each or the reason for its refusal.
 
-        Whoever wants to know what becomes of one that is Waiting subscribes to the feed before
-        giving the event loop another turn. The id of bytes that do not parse is empty.
+        To learn the outcome of one that is Waiting, the caller must subscribe to the feed before it
+        yields to the event loop. Bytes that do not parse get an empty id.
         """
         standings = [self._submit_one(prepared) for prepared in await self._prepared(raws, caller)]
-        # Read, a transaction may take fifty times its size: only what waits is kept so.
+        # A parsed transaction may take fifty times its size, so keep only the pending ones.
         self.preparation.forget(
             raw
             for raw, (_, standing) in zip(raws, standings, strict=True)
@@ -121,14 +122,16 @@ class Submission:
     async def take_forwarded(
         self, raws: Sequence[bytes], follower: NodeId
     ) -> list[tuple[int, LedgerError]]:
-        """Take charge of what another node brings; return what is refused, by position.
+        """Admits transactions that a follower forwards, and returns the refusals by position.
 
-        The checks are those of clients' transactions: whatever waits here, others are judged by.
-        The follower gives up on what it finds wrong, too. So a new leader refuses nothing before it
-        has executed all blocks of earlier ones, which may hold it.
+        The checks are the same as for clients, because leaders are judged by every transaction in
+        the pool. The follower gives up on a refused transaction if its own checks fail too. So a
+        new leader refuses nothing until it has executed all blocks of earlier leaders, which may
+        hold it.
 
-        A follower hands its copy on when it has seen another one in a block that did not count. It
-        may have executed that block before this node: what waits here says nothing until then.
+        A follower forwards its copy again when a block held another copy that did not count. It may
+        have executed that block before this node, so a different pending copy means nothing until
+        this node has caught up.
         """
         replica = self.proposer.replica
         committed, led = replica.core.commit, replica.first_index_led if replica.leads else 0
@@ -138,7 +141,7 @@ class Submission:
         refusals = list[tuple[int, LedgerError]]()
         async for position, item in in_pieces(enumerate(prepared)):
             try:
-                transaction = _sound(item)
+                transaction = _parsed(item)
                 if self.standing(transaction.id) is None:
                     self._add(transaction, self._check(transaction), follower)
             except LedgerError as error:
@@ -148,13 +151,14 @@ class Submission:
         return refusals
 
     def _waits_as_another_copy(self, prepared: Prepared) -> bool:
-        known = prepared.transaction and self.pool.get(prepared.transaction.id)
-        return known is not None and known.raw != prepared.raw
+        pending = prepared.transaction and self.pool.get(prepared.transaction.id)
+        return pending is not None and pending.raw != prepared.raw
 
     def standing(self, transaction_id: TransactionId) -> Standing | Location | None:
-        """Return where a transaction stands; None when this node does not know it. Any thread.
+        """Returns a transaction's status; None if this node does not know it. For any thread.
 
-        What became of one that is in a block is read by `settled`, not on the event loop.
+        For a transaction in a block it returns the location. `settled` reads the outcome, off the
+        event loop.
         """
         # In this order: a transaction leaves the pool after its block was stored.
         waits = transaction_id in self.pool
@@ -166,7 +170,7 @@ class Submission:
         return Expired() if transaction_id in self._expired else None
 
     def authors(self, transaction_id: TransactionId) -> tuple[IdentityName, ...]:
-        """Tell who signed a transaction that stands in a block or waits; else nobody."""
+        """Returns the authors of an executed or pending transaction; empty for any other."""
         location = self.chain.location(transaction_id)
         waiting = self.pool.get(transaction_id)
         if location is not None:
@@ -176,7 +180,7 @@ class Submission:
         return author_names(waiting.raw) if waiting else ()
 
     async def executed(self, execution: Execution) -> None:
-        """Settle what a block holds and what its time has expired."""
+        """Settles the transactions that a block holds, and those that its time has expired."""
         header = execution.header
         self.block_time_us = header.time_us
         async for pending in in_pieces(self.pool.expired(header.time_us)):
@@ -195,14 +199,14 @@ class Submission:
         self.pool.left_over(execution.left_over)
 
     def _refuse_copy(self, raw: bytes, refusal: Refusal, height: int) -> None:
-        """Give up on what waits when these very bytes did not count in a block.
+        """Handles a transaction that did not count in a block: gives up if ours has the same bytes.
 
-        A spoilt copy of a waiting transaction must not settle the good one. But the leader may have
-        taken the copy for it (one body can have many signatures, all of them right) and nobody
-        would order what waits here: it is handed on again.
+        A corrupted copy of a pending transaction must not settle the good one. But the leader may
+        have mistaken ours for a duplicate of that copy (one body can have many valid signatures),
+        and then nobody would order it, so it is handed to the leader again.
         """
-        known = id_of(raw)
-        waiting = None if known is None else self.pool.get(known)
+        transaction_id = id_of(raw)
+        waiting = None if transaction_id is None else self.pool.get(transaction_id)
         if waiting is None:
             return
         if waiting.raw != raw:
@@ -211,24 +215,24 @@ class Submission:
             self._give_up(waiting, f"block {height} holds it, but it did not count: {refusal.code}")
 
     async def judge(self, refused: Sequence[Pending]) -> None:
-        """Give up on those that the leader refused and that would not be let in here any more."""
+        """Gives up on the transactions that the leader refused and that now fail our checks too."""
         prepared = await self._prepared([pending.raw for pending in refused], _REFUSED)
         async for pending, item in in_pieces(zip(refused, prepared, strict=True)):
             try:
-                self._check(_sound(item))
+                self._check(_parsed(item))
             except LedgerError as error:
                 self.preparation.forget([pending.raw])
                 if pending.id in self.pool:
                     self._give_up(pending, f"the leader refused it: {error}".rstrip("."))
 
     async def _prepared(self, raws: Sequence[bytes], caller: Account) -> list[Prepared]:
-        # Held until it is done: of many large ones each pushes others out of what is kept, and the
-        # event loop must not wait for a thread.
+        # Keep the handles until all are done: large transactions evict each other from the cache,
+        # and the event loop must not block on a thread.
         begun = self.preparation.start(raws, caller)
         with self.preparation.awaited(begun):
             for future, _ in begun:
                 if not future.done():
-                    # Others may wait for it too, and execution: who leaves must not cancel it.
+                    # Other callers and execution may wait for it too, so do not cancel it.
                     await asyncio.shield(asyncio.wrap_future(future))
         return [future.result()[position] for future, position in begun]
 
@@ -236,20 +240,21 @@ class Submission:
         self, prepared: Prepared
     ) -> tuple[TransactionId, Standing | Location | LedgerError]:
         try:
-            transaction = _sound(prepared)
+            transaction = _parsed(prepared)
             standing = self.standing(transaction.id)
             if standing is None:
                 standing = self._admit(transaction)
         except LedgerError as error:
-            known = prepared.transaction.id if prepared.transaction else TransactionId(b"")
-            return known, error.with_traceback(None)
+            transaction_id = prepared.transaction.id if prepared.transaction else TransactionId(b"")
+            return transaction_id, error.with_traceback(None)
         return transaction.id, standing
 
     def _admit(self, transaction: Transaction) -> Waiting | Expired:
-        """Take a transaction that no block holds, unless none ever will.
+        """Admits a transaction that is in no block, unless it has expired by block time.
 
-        Whoever sent it to another node before is sure of that only by the time of blocks: by the
-        clock alone this node refuses it, but it may stand in a block that is still to come.
+        A client that sent it to another node earlier can be sure of its expiry only by block time.
+        If only the clock says so this node refuses it, but it may still be in a block that is yet
+        to come.
         """
         if self._complete_from_us <= transaction.expires_at_us < self.block_time_us:
             return Expired()
@@ -260,7 +265,7 @@ class Submission:
         return Waiting()
 
     def _check(self, transaction: Transaction) -> IdentityRecord:
-        """Refuse what would not count in a block now; return the record of its first author."""
+        """Raises if the transaction would not count in a block now; returns its first author."""
         replica = self.proposer.replica
         # A leader may date its blocks by another node's clock, minutes behind its own time.
         next_us = replica.block_time_us() if replica.leads else None
@@ -271,17 +276,17 @@ class Submission:
     def _add(
         self, transaction: Transaction, author: IdentityRecord, follower: NodeId | None = None
     ) -> None:
-        """Have a transaction wait. It is counted for its first author.
+        """Adds a transaction to the pool, on the account of its first author.
 
-        Each node has room of its own for an identity: whoever fills one of them would else keep the
-        leader from taking what the others bring, and they would blame the leader.
+        An identity has separate room per forwarding node. Otherwise filling one node would keep the
+        leader from accepting what the others forward, and they would blame the leader.
         """
         party = author.member, author.role is Role.ADMIN
         account, work = Account(party, author.identity, follower), work_of(transaction)
         self.pool.add(transaction.id, transaction.raw, transaction.expires_at_us, work, account)
 
     def _give_up(self, pending: Pending, why: str) -> None:
-        """Have a transaction wait here no longer. Other nodes have had it: one may order it yet."""
+        """Drops a pending transaction with an unknown outcome: other nodes may still order it."""
         detail = f"{why}; until it expires it may still take effect"
         self._settle(pending, LedgerError(Code.OUTCOME_UNKNOWN, detail))
 
@@ -295,11 +300,11 @@ class Submission:
 
 
 def settled(chain: ChainStore, locations: Sequence[Location]) -> list[Settled]:
-    """Return the outcomes of transactions, in any order of their blocks.
+    """Returns the outcomes of the transactions at these locations, which may be in any order.
 
-    All receipts of a block are read for one of them, so this is not for the event loop.
+    It reads all receipts of each block involved, so it is not for the event loop.
     """
-    found = dict[Location, Settled]()
+    outcomes = dict[Location, Settled]()
     with chain.snapshot() as state:
         for height, group in groupby(sorted(set(locations)), attrgetter("height")):
             receipts, refused = state.outcomes(height)
@@ -308,11 +313,11 @@ def settled(chain: ChainStore, locations: Sequence[Location]) -> list[Settled]:
             for location in group:
                 index = location.transaction_index
                 receipt = Receipt.decode(receipts[index])
-                found[location] = Settled(height, index, time_us, receipt, refusals.get(index))
-    return [found[location] for location in locations]
+                outcomes[location] = Settled(height, index, time_us, receipt, refusals.get(index))
+    return [outcomes[location] for location in locations]
 
 
-def _sound(prepared: Prepared) -> Transaction:
+def _parsed(prepared: Prepared) -> Transaction:
     if prepared.error is not None:
         raise prepared.error.with_traceback(None)
     invariant(prepared.transaction is not None, "a transaction without fault was read")

@@ -1,7 +1,7 @@
-"""Whose turn it is: parties take turns, and in each party its members.
+"""Fair queueing on two levels: parties take turns, and so do the members within each party.
 
-A party or member may cause some cost at each of its turns. Whoever caused more owes it, and misses
-turns (deficit round robin, Shreedhar and Varghese, 1995). So parties get equal parts, however many
+A party or member may cause a fixed cost per turn. One that causes more goes into debt and misses
+turns (deficit round robin, Shreedhar and Varghese, 1995). So parties get equal shares, however many
 members they have and however costly their items are. `in_pieces` makes long work take turns with
 the other tasks of the event loop.
 """
@@ -20,12 +20,12 @@ Element = TypeVar("Element")
 
 
 class Account(NamedTuple):
-    """Whose an item is."""
+    """The owner of an item."""
 
     party: Hashable
     member: Hashable
     through: Hashable = None
-    """Who brought it. Whoever brings items through many has no more turns for that."""
+    """The node that forwarded it. Using several nodes earns no additional turns."""
 
 
 @dataclass(slots=True)
@@ -33,15 +33,15 @@ class _Queue:
     """A party with the queues of its members, or a member with its items."""
 
     credit: int
-    """What it may still cause; 0 or less when it is the next one's turn."""
+    """The cost that it may still cause; 0 or less when its turn is over."""
     waiting: "OrderedDict[Any, Any]" = field(default_factory=OrderedDict)
 
 
 class Turns(Generic[Item]):
-    """Items that wait. True while there are any."""
+    """A fair queue of items. True while it is not empty."""
 
     def __init__(self, turn: int) -> None:
-        """Nothing waits yet.
+        """Creates an empty queue.
 
         Args:
             turn: The cost that a party may cause at each of its turns.
@@ -53,12 +53,12 @@ class Turns(Generic[Item]):
         return bool(self._parties)
 
     def __contains__(self, account: Account) -> bool:
-        """Whether anything of this member waits."""
+        """Returns whether this member has any item queued."""
         party = self._parties.get(account.party)
         return party is not None and account.member in party.waiting
 
     def add(self, account: Account, item: Item) -> None:
-        """Have an item wait behind the others of its member."""
+        """Queues an item behind the others of its member."""
         party = self._parties.setdefault(account.party, _Queue(self._turn))
         member = party.waiting.setdefault(account.member, _Queue(self._turn))
         member.waiting[item] = None
@@ -66,26 +66,26 @@ class Turns(Generic[Item]):
     def put_back(
         self, account: Account, items: Iterable[Item], order: Callable[[Item], int]
     ) -> None:
-        """Have items of a member wait again, all that it has here in ascending order."""
+        """Queues items of a member again, and sorts all its items by `order`."""
         for item in items:
             self.add(account, item)
         member = self._parties[account.party].waiting[account.member]
         member.waiting = OrderedDict.fromkeys(sorted(member.waiting, key=order))
 
     def next(self) -> Item:
-        """Return the item whose turn it is; it goes on waiting."""
+        """Returns the item whose turn it is, without removing it."""
         item: Item = next(iter(self._first(self._first(self._parties).waiting).waiting))
         return item
 
     def take(self, account: Account, item: Item, cost: int) -> None:
-        """Remove an item that waits, and charge its account."""
+        """Removes a queued item and charges its account."""
         party = self._parties[account.party]
         party.credit -= cost
         party.waiting[account.member].credit -= cost
         self.remove(account, item)
 
     def remove(self, account: Account, item: Item) -> None:
-        """Remove an item, if it waits."""
+        """Removes an item, if it is queued."""
         party = self._parties.get(account.party)
         member = party.waiting.get(account.member) if party else None
         if party is None or member is None:
@@ -97,7 +97,7 @@ class Turns(Generic[Item]):
             del self._parties[account.party]
 
     def leave(self, account: Account) -> list[Item]:
-        """Remove all that waits of a member; return it in its order."""
+        """Removes all items of a member and returns them in order."""
         party = self._parties.get(account.party)
         member = party.waiting.get(account.member) if party else None
         items = list[Item](member.waiting) if member else []

@@ -1,1 +1,9 @@
-"""The ``node/peers`` package."""
+"""The connections to the other nodes: who they are, how they are dialled, and what may be sent.
+
+This package never interprets a consensus message and never waits for a slow peer. The incoming side
+of the streams is `services.peer_service`.
+
+Read in this order: `node_records` (who may connect), `dialling` (addresses and certificates),
+`transport` (the outgoing streams and calls), `consensus_wire` (the encoding), `bounds` (the limits
+of every field), `vote_signatures` (signing and verifying votes).
+"""

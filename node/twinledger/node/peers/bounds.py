@@ -1,9 +1,9 @@
-"""What each field of a message between nodes may hold. The only table of it.
+"""The one table of limits for every field of a message between nodes.
 
-Another node may send anything: its requests, what comes over its streams and its answers are held
-against this table as soon as they are parsed, before anything of them is kept, decoded or looked
-up. A number without a line of its own is below 2^62, as in consensus. Every text, every bytes and
-every repeated field needs a line: without one the node does not start.
+Another node may send anything. Its requests, stream messages and responses are checked against this
+table as soon as they are parsed, before any part is stored, decoded or looked up. A number without
+its own entry must be below 2^62, as in consensus. Every string, bytes and repeated field needs an
+entry; without one the node does not start.
 """
 
 from collections.abc import Callable, Mapping
@@ -31,20 +31,20 @@ from twinledger.node.peers.vote_signatures import SIGNATURE_BYTES_MAX
 from twinledger.v1 import peer_service_pb2
 
 MESSAGES_MAX: Final = 256
-"""Consensus messages in one of gRPC's, and the log entries in them unless one message has more."""
+"""Consensus messages per gRPC message; also their log entries, unless one message has more."""
 ENTRIES_MAX: Final = 1024
 """Log entries in one consensus message."""
 FORWARDED_MAX: Final = 1000
 """Transactions in one call to the leader."""
 COSIGNATURES_MAX: Final = 512
-"""In one message, which are the newest: witnesses sign again."""
+"""Cosignatures in one message. The newest are kept: witnesses sign again."""
 CERTIFICATES_MAX: Final = 16
-"""In one answer. Whoever has missed more asks again."""
+"""Certificates in one response. A node that has missed more asks again."""
 KEYS_MAX: Final = 256
-"""Of the state, in one question."""
+"""State keys in one request."""
 READ_CONTEXT_BYTES: Final = 16
 RETRY_AFTER_US_MAX: Final = 60_000_000
-"""No node asks another to wait for longer."""
+"""The longest retry delay that a node may ask of another."""
 
 QUORUM_PROOF_BYTES_MAX: Final = 64 << 10
 """The signatures of some 400 nodes."""
@@ -53,16 +53,17 @@ _NAME_BYTES: Final = 64
 _SENTENCE_BYTES: Final = 16 << 10
 _KEY_BYTES: Final = 1 << 10
 _PARTS_MAX: Final = 10 * FORWARDED_MAX
-"""Of an answer: a refusal of each transaction that was forwarded has seven."""
+"""The parts of a response. The refusal of one forwarded transaction has seven."""
 _LARGE_PARTS_MAX: Final = 5 * TRANSACTIONS_MAX
-"""Of a whole block with its receipts and refusals, or of a twin with all that it has."""
+"""The parts of a whole block with its receipts and refusals, or of a complete twin."""
 
 
 class Bound(NamedTuple):
-    """What a field may hold: from `least` to `most`.
+    """The allowed range of a field, from `least` to `most`.
 
-    That is the size in bytes of a text or of bytes, the value of a number, and how many elements a
-    repeated field has. Each of these is bounded by `each`, unless it is a message.
+    It applies to the size in bytes of a string or bytes field, the value of a number, or the length
+    of a repeated field. The elements of a repeated field are bounded by `each`, unless they are
+    messages.
     """
 
     least: int
@@ -82,7 +83,7 @@ _NUMBER: Final = _up_to(MAX_NUMBER - 1)
 _NAME: Final = Bound(1, _NAME_BYTES)
 _HASH: Final = _exactly(HASH_BYTES)
 _WITHIN_MESSAGE: Final = _up_to(ANSWER_BYTES_MAX)
-"""Bounded by the message alone, which holds little else."""
+"""Bounded only by the size of the message, which holds little else."""
 _CERTIFICATE: Final = _up_to(note.MAX_BYTES)
 _VOTE_SIGNATURE: Final = _up_to(SIGNATURE_BYTES_MAX)
 _QUORUM_PROOF: Final = _up_to(QUORUM_PROOF_BYTES_MAX)
@@ -149,7 +150,7 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "ReadQuestion.context": _exactly(READ_CONTEXT_BYTES),
     "ReadAnswer.context": _exactly(READ_CONTEXT_BYTES),
 }
-"""By message and field."""
+"""The bounds, by message and field."""
 
 Size = Callable[[Any], int]
 M = TypeVar("M", bound=Message)
@@ -162,7 +163,7 @@ _SIZES: Final[Mapping[int, Size]] = {
     FieldDescriptor.TYPE_UINT32: int,
     FieldDescriptor.TYPE_UINT64: int,
 }
-"""What is bounded of a field, by its type. What is not here has few values."""
+"""The function that measures a field, by its type. Other types have only a few values."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,15 +174,15 @@ class _Rules:
     scalars: tuple[tuple[str, Size, Bound], ...]
     repeated: tuple[tuple[str, Size, Bound], ...]
     messages: "dict[str, _Rules]"
-    """Of fields that hold a message, or several."""
+    """The rules of the fields that hold messages, single or repeated."""
     alone: tuple[str, ...]
-    """Those that hold one message, and may be set whatever else is."""
+    """The fields that hold a single message and are not part of a `oneof`."""
     choices: tuple[str, ...]
     """Groups of fields of which at most one is set (`oneof`)."""
 
     @classmethod
     def of(cls, kind: Descriptor) -> "_Rules":
-        """Return the rules of a message type, which must not contain itself."""
+        """Returns the rules of a message type, which must not contain itself."""
         bounded = [
             (field, (field.name, _SIZES.get(field.type, int), bound))
             for field in kind.fields
@@ -198,7 +199,7 @@ class _Rules:
         )
 
     def check(self, message: Message) -> None:
-        """Refuse a message that has a field out of its bounds, at any depth."""
+        """Raises if a field of the message is out of its bounds, at any depth."""
         for name, size, (least, most, _) in self.scalars:
             if not least <= size(getattr(message, name)) <= most:
                 raise self._refusal(name, size(getattr(message, name)), least, most)
@@ -231,7 +232,7 @@ class _Rules:
 
 
 def _bound(field: FieldDescriptor) -> Bound | None:
-    """Return the bound of a field; None for what is bounded by its type."""
+    """Returns the bound of a field; None if its type bounds it."""
     _, message, own = field.full_name.rsplit(".", 2)
     name = f"{message}.{own}"
     if name in BOUNDS:
@@ -255,7 +256,7 @@ _LARGE: Final = (peer_service_pb2.GetExecutedResponse, peer_service_pb2.GetState
 
 
 def check(message: Message) -> None:
-    """Refuse a message of another node that has a field out of its bounds, at any depth.
+    """Checks that no field of a peer's message is out of its bounds, at any depth.
 
     Raises:
         LedgerError: MALFORMED.
@@ -264,7 +265,7 @@ def check(message: Message) -> None:
 
 
 def read_answer(raw: bytes, kind: type[M]) -> M:
-    """Return the answer of another node.
+    """Parses and checks another node's response.
 
     Raises:
         LedgerError: TOO_LARGE or MALFORMED.

@@ -1,7 +1,7 @@
-"""Consensus messages to protobuf and back.
+"""Conversion of consensus messages to protobuf and back.
 
-The core works on plain values because protobuf objects cost several times as much to make; this is
-the only place that knows both. Decoding a hostile message never raises anything but ValueError.
+The core uses plain values because protobuf objects cost several times as much to create; this is
+the only module that knows both. Decoding a hostile message raises nothing but ValueError.
 """
 
 from collections.abc import Callable
@@ -42,22 +42,23 @@ from twinledger.v1.peer_service_pb2 import ConsensusMessage
 
 _HASH_BYTES: Final = 32
 ENTRY_BYTES_MAX: Final = max(PAYLOAD_BYTES_MAX, recovery.MAX_BYTES) + (64 << 10)
-"""Of an entry's payload: a block, or a recovery with who orders then. A node takes none that it
-could not send on: it would stand in its log, where nobody else could get beyond it."""
+"""The largest payload of an entry: a block, or a recovery with its voters. A node accepts no entry
+that it could not send on, because no follower could then get past it.
+"""
 
 
 def encode(message: Message) -> ConsensusMessage:
-    """Return the wire form of a message."""
+    """Returns the wire form of a message."""
     wire = ConsensusMessage(sender=message.sender, recipient=message.recipient, term=message.term)
     _ENCODERS[type(message)](wire, message)
     return wire
 
 
 def decode(wire: ConsensusMessage) -> Message:
-    """Return the message these fields say.
+    """Returns the message that this wire form encodes.
 
     Raises:
-        ValueError: the message says nothing, or something no message can say.
+        ValueError: it has no body, or an invalid one.
     """
     body = wire.WhichOneof("body")
     if body is None:

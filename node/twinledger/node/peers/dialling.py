@@ -1,4 +1,4 @@
-"""How one peer is dialled: where, what it must show, and what this node shows there."""
+"""How one peer is dialled: its address, the certificates expected of it, and our credentials."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -12,14 +12,14 @@ from twinledger.ledger.errors import Code, LedgerError
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """One way to a peer: both certificates are None where nothing is encrypted."""
+    """One combination to dial a peer with. Certificate and credential are None without TLS."""
 
     address: str
     certificate: bytes | None = None
     own: Credential | None = None
 
     def open(self) -> grpc.aio.Channel:
-        """A channel that goes this way; it trusts nothing but the peer's certificate.
+        """Opens a channel to this endpoint that trusts only the peer's certificate.
 
         Raises:
             LedgerError: BAD_CERTIFICATE.
@@ -29,12 +29,12 @@ class Way:
 
 @dataclass(frozen=True, slots=True)
 class Dialling:
-    """All ways to one peer. Two are equal when they lead to the same node in the same ways.
+    """All endpoints of one peer. Two are equal if they dial the same node in the same manner.
 
     Attributes:
-        address: Where it is dialled, host:port.
-        certificates: Those of its record (DER), the newest last; None where nothing is encrypted.
-        own: What this node shows, the newest first.
+        address: The peer's address, host:port.
+        certificates: The certificates of its record (DER), newest last; None without TLS.
+        own: The credentials that this node presents, newest first.
     """
 
     address: str
@@ -43,17 +43,19 @@ class Dialling:
 
     @property
     def ways(self) -> list[Way]:
-        """The ways in the order they are tried, the newest certificates first."""
+        """The endpoints in the order in which they are tried, the newest certificates first."""
         if self.certificates is None:
             return [Way(self.address)]
-        pairs = [(shown, own) for own in self.own for shown in reversed(self.certificates)]
-        return [Way(self.address, shown, own) for shown, own in pairs]
+        pairs = [
+            (certificate, own) for own in self.own for certificate in reversed(self.certificates)
+        ]
+        return [Way(self.address, certificate, own) for certificate, own in pairs]
 
     def way(self, number: int) -> Way:
-        """The way of a numbered try: while certificates change, tries go through all of them.
+        """Returns the endpoint for an attempt. While certificates change, attempts cycle through all.
 
         Raises:
-            LedgerError: BAD_CERTIFICATE when the record has none.
+            LedgerError: BAD_CERTIFICATE if the record has no certificate.
         """
         ways = self.ways
         if not ways:
@@ -61,16 +63,16 @@ class Dialling:
         return ways[number % len(ways)]
 
     def leads_to(self, way: Way | None) -> bool:
-        """Whether the other end of a way is still the one that is meant.
+        """Returns whether an endpoint still has a current address and certificate of the peer.
 
-        What this node shows does not matter here: whoever does not take it any more hangs up, and
-        must not think that this node is gone because it hung up first.
+        Our own credential is ignored. A peer that no longer accepts it disconnects by itself; if
+        this node disconnected first, the peer would think that it is gone.
         """
         return way is not None and (way.address, way.certificate) in {
             (other.address, other.certificate) for other in self.ways
         }
 
     async def mistake(self, describe_certificate: Callable[[bytes], str]) -> LedgerError | None:
-        """What keeps TLS from working there; None when it does, or nobody answers."""
+        """Returns the reason why TLS to this peer fails; None if it works or nobody answers."""
         own = self.own[0] if self.own else None
         return await diagnose(self.address, self.certificates, describe_certificate, own)

@@ -1,11 +1,11 @@
-"""Who may connect to this node, and as whom: the ledger's node records, held against certificates.
+"""The ledger's node records, which decide who may connect to this node and with which certificate.
 
 The records are those of the newest block that this node has executed. A node that was away while
-others changed their certificates cannot learn of it from them; it is started with a profile of a
-later height, and until its own ledger has reached that height the profile's certificates count too.
+others changed their certificates cannot learn of that from them. It is started with a profile of a
+later height, whose certificates also count until its own ledger has reached that height.
 
-Nodes of members that the operator shut out stay on record, so that they are known and told why they
-are refused; but they are not called, and nothing of theirs is taken.
+Nodes of members that the operator shut out stay on record, so that they are recognised and learn
+why they are refused. They are not dialled, and nothing is accepted from them.
 """
 
 import logging
@@ -28,7 +28,7 @@ Own = Callable[[], Sequence[Credential]]
 
 
 class NodeRecords:
-    """The records that count now. Changed on the event loop only; any thread may read."""
+    """The current node records. Changed only on the event loop; any thread may read."""
 
     def __init__(
         self,
@@ -37,28 +37,26 @@ class NodeRecords:
         height: int,
         *,
         insecure: bool = False,
-        given: Profile | None = None,
+        profile: Profile | None = None,
         shut_out: frozenset[str] = frozenset(),
     ) -> None:
-        """`nodes` as the ledger has them at `height`; `given` holds records of a later height.
+        """Takes the ledger's `nodes` at `height`, and maybe a `profile` of a later height.
 
-        `shut_out` are names of members, as for `shut`.
-
-        A node that begins with a new epoch knows its nodes before it has executed the old one: what
-        it executes below `height` is not heard.
+        `shut_out` holds names of members, as for `shut`. A node that starts with a new epoch knows
+        its nodes before it has executed the old epoch, so blocks below `height` are ignored.
         """
         self.own_id = own_id
         self.insecure = insecure
-        self._given = given
+        self._profile = profile
         self._listeners: list[Callable[[], None]] = []
         self._seen: dict[bytes, NodeId] = {}
         self._ledger = tuple(nodes)
-        self._from = self._height = height
+        self._first_height = self._height = height
         self.to_shut_out = shut_out
-        """Names of members, whether the ledger knows them or not."""
+        """The names of the members to shut out, whether the ledger knows them or not."""
         self._flooding: frozenset[NodeId] = frozenset()
         self.nodes: Mapping[NodeId, Node] = self._current()
-        self.shut_out: Mapping[NodeId, MemberName] = self._closed()
+        self.shut_out: Mapping[NodeId, MemberName] = self._shut_out_nodes()
         """The nodes that are shut out, with their members."""
 
     @property
@@ -68,16 +66,16 @@ class NodeRecords:
 
     @property
     def known_height(self) -> int:
-        """How far the ledger had come at this node's start, by its chain, recovery or profile."""
-        return max(self._from, self._given.height if self._given else 0)
+        """The highest height known at this node's start, from its chain, recovery or profile."""
+        return max(self._first_height, self._profile.height if self._profile else 0)
 
     @property
     def others_later(self) -> tuple[NodeId, ...]:
-        """The other nodes at the later height of which records were given; empty without any."""
-        if self._given is None or self._height >= self._given.height:
+        """The other nodes in the profile, while that is ahead of the ledger; otherwise empty."""
+        if self._profile is None or self._height >= self._profile.height:
             return ()
-        known = [NodeId(node.node_id) for node in self._given.nodes]
-        return tuple([node for node in known if node != self.own_id])
+        node_ids = [NodeId(node.node_id) for node in self._profile.nodes]
+        return tuple([node for node in node_ids if node != self.own_id])
 
     @property
     def peers(self) -> list[Node]:
@@ -89,28 +87,28 @@ class NodeRecords:
         return [node for node in self.nodes.values() if node.node_id != self.own_id]
 
     def listen(self, changed: Callable[[], None]) -> None:
-        """Have `changed` called after every change."""
+        """Registers `changed` to be called after every change."""
         self._listeners.append(changed)
 
     def shut(self, members: frozenset[str]) -> None:
-        """Neither hear nor call the nodes of exactly these members, now and as they change."""
+        """Shuts out exactly these members: their current and future nodes."""
         if self.to_shut_out != members:
             self.to_shut_out = members
-            self._look_again()
+            self._refresh()
 
     def executed(self, height: int, nodes: Iterable[tuple[MemberName, Node]] | None) -> None:
-        """Take in a block; `nodes` are None when it did not touch the records."""
-        if height < self._from:
-            return  # of an epoch that is over
+        """Called after each block; `nodes` is None if the block did not change the records."""
+        if height < self._first_height:
+            return  # a block of an earlier epoch
         self._height = height
         if nodes is not None:
             self._ledger = tuple(nodes)
-        elif self._given is None or height < self._given.height:
+        elif self._profile is None or height < self._profile.height:
             return
-        self._look_again()
+        self._refresh()
 
     def check(self, node_id: NodeId, certificate: bytes | None) -> None:
-        """Refuse who is no other node, does not show a certificate of its record, or is shut out.
+        """Checks that a caller is another node, has a certificate of its record, and is not shut out.
 
         Raises:
             LedgerError: PEER_UNKNOWN, PEER_CERTIFICATE, SHUT_OUT.
@@ -119,13 +117,13 @@ class NodeRecords:
         if record is None or node_id == self.own_id:
             raise LedgerError(Code.PEER_UNKNOWN, node_id[:64])
         if not self.insecure and certificate not in [each.der for each in record.certificates]:
-            shown = "none" if certificate is None else self.whose(certificate)
-            raise LedgerError(Code.PEER_CERTIFICATE, f"{node_id} shows {shown}")
+            presented = "none" if certificate is None else self.whose(certificate)
+            raise LedgerError(Code.PEER_CERTIFICATE, f"{node_id} shows {presented}")
         if node_id in self.shut_out:
             raise LedgerError(Code.SHUT_OUT, f"{self.own_id} neither hears nor calls {node_id}")
 
     def whose(self, certificate: bytes) -> str:
-        """Whose certificate it is, in words."""
+        """Returns a description of a certificate and its owner, for messages."""
         short = fingerprint(certificate)[:16]
         for node in self.nodes.values():
             if certificate in [each.der for each in node.certificates]:
@@ -135,70 +133,71 @@ class NodeRecords:
         return f"the certificate {short}, which the ledger does not know"
 
     def note_flood(self, certificate: bytes) -> str:
-        """Note that whoever holds a certificate floods this node; return its name."""
+        """Records that the holder of a certificate floods this node, and returns its name."""
         for node in self._others:
             if certificate in [each.der for each in node.certificates]:
                 if node.node_id not in self._flooding:
                     self._flooding |= {node.node_id}
-                    self._tell()
+                    self._notify()
                 return node.node_id
         return self.whose(certificate)
 
     def roots(self) -> bytes:
-        """What a listener trusts: every other node's certificates, PEM.
+        """Returns the certificates that the listener trusts: those of all other nodes, as PEM.
 
-        Also of those that are shut out: TLS would turn them away without a word. But not if they
-        flood as well, for only TLS keeps them from that, from whichever addresses they come.
+        Nodes that are shut out are included, because TLS would refuse them without a reason. They
+        are left out if they also flood: only TLS stops that, whichever addresses they use.
         """
         refused = self._flooding & self.shut_out.keys()
         trusted = [node for node in self._others if node.node_id not in refused]
         return to_pem(*(der for node in trusted for der in usable_certificates(node)))
 
     def shown(self, held: Sequence[Credential]) -> list[Credential]:
-        """Of what this node holds, what it may show, the newest first.
+        """Returns the held credentials that are in this node's record, newest first.
 
-        All it holds when none is in its record: then whoever refuses it says why.
+        If none is, returns all of them, so that a peer can say why it refuses them.
         """
         order = [each.der for each in self.own.certificates] if self.own else []
-        known = [each for each in held if each.certificate in order]
-        known.sort(key=lambda each: order.index(each.certificate), reverse=True)
-        return known or list(held)
+        recorded = [each for each in held if each.certificate in order]
+        recorded.sort(key=lambda each: order.index(each.certificate), reverse=True)
+        return recorded or list(held)
 
     def shown_to_peers(self, held: Sequence[Credential]) -> list[Credential]:
-        """Return `shown`, then the others that are held: a peer may have a newer record."""
+        """Returns `presentable`, then the other held credentials: a peer may have a newer record."""
         recorded = self.shown(held)
         return [*recorded, *(each for each in held if each not in recorded)]
 
-    def _look_again(self) -> None:
-        nodes, shut_out = self._current(), self._closed()
+    def _refresh(self) -> None:
+        nodes, shut_out = self._current(), self._shut_out_nodes()
         if (nodes, shut_out) == (self.nodes, self.shut_out):
             return
         self.nodes, self.shut_out = nodes, shut_out
         fields = {"height": self._height, "nodes": sorted(nodes), "shut_out": sorted(shut_out)}
         logger.info("node records changed", extra=fields)
-        self._tell()
+        self._notify()
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         for changed in self._listeners:
             changed()
 
-    def _closed(self) -> dict[NodeId, MemberName]:
+    def _shut_out_nodes(self) -> dict[NodeId, MemberName]:
         return {node.node_id: member for member, node in self._ledger if member in self.to_shut_out}
 
     def _current(self) -> dict[NodeId, Node]:
         nodes = {node.node_id: node for _, node in self._ledger}
-        if self._given is not None and self._height < self._given.height:
-            nodes = _with(nodes, self._given, self.own_id)
+        if self._profile is not None and self._height < self._profile.height:
+            nodes = _merge_profile(nodes, self._profile, self.own_id)
         for node in nodes.values():
             self._seen |= {each.der: node.node_id for each in node.certificates}
         return nodes
 
 
 def usable_certificates(node: Node) -> tuple[bytes, ...]:
-    """The certificates (DER) by which a node can be known: the ledger takes any bytes.
+    """Returns the certificates (DER) that can identify a node; the ledger accepts any bytes.
 
-    One that gRPC cannot read would hide those behind it. With one that names another node, a member
-    could have the others dial that one twice, and so cut their own streams to it again and again.
+    A certificate that gRPC cannot read would hide those after it. With one that names another node,
+    a member could make the others dial that node twice, and so cut their own streams to it again
+    and again.
     """
     return tuple([each.der for each in node.certificates if _is_usable(each.der, node.node_id)])
 
@@ -215,21 +214,24 @@ def _is_usable(certificate: bytes, node_id: NodeId) -> bool:
     return True
 
 
-def _with(nodes: Mapping[NodeId, Node], given: Profile, own_id: NodeId) -> dict[NodeId, Node]:
-    """The ledger's nodes, with the addresses and also the certificates of a later profile.
+def _merge_profile(
+    nodes: Mapping[NodeId, Node], profile: Profile, own_id: NodeId
+) -> dict[NodeId, Node]:
+    """Returns the ledger's nodes, with the addresses and additional certificates of a profile.
 
-    Nodes that were admitted after the ledger's height are dialled and heard by what it says.
+    Nodes that were admitted after the ledger's height are dialled and accepted by the profile
+    alone.
     """
     merged = dict(nodes)
-    for trusted in given.nodes:
+    for trusted in profile.nodes:
         node_id = NodeId(trusted.node_id)
         record = merged.get(node_id)
         if node_id == own_id:
             continue
         if record is None:
             record = Node(node_id, "", "", False, b"", b"", ())
-        known = {each.der for each in record.certificates}
-        more = [NodeCertificate(der, 0) for der in trusted.certificates if der not in known]
+        recorded = {each.der for each in record.certificates}
+        more = [NodeCertificate(der, 0) for der in trusted.certificates if der not in recorded]
         merged[node_id] = replace(
             record,
             peer_address=trusted.peer_address,

@@ -1,8 +1,8 @@
-"""Streams between nodes: one outgoing stream to each peer, with a bounded queue before it.
+"""Streams between nodes: one outgoing stream to each peer, with a bounded queue in front of it.
 
-Consensus bears lost messages, so a full queue or a broken stream drops them and says so to the
-core; it never waits. Bytes and messages are bounded for each peer. Peers come, go and are dialled
-anew as the node records say.
+Consensus tolerates lost messages, so a full queue or a broken stream drops them and notifies the
+core; sending never waits. Bytes and messages are bounded per peer. Peers are added, removed and
+redialled as the node records change.
 """
 
 import asyncio
@@ -53,10 +53,10 @@ _FIRST_RETRY_S: Final = 0.05
 _LAST_RETRY_S: Final = 1.0
 _ASK_TIMEOUT_S: Final = 5.0
 _INLINE_BYTES: Final = 64 << 10
-"""A larger answer is read in a thread."""
+"""A larger response is parsed in a thread."""
 _LOG_FAULTS_EVERY_S: Final = 60.0
 _TROUBLE_LENGTH: Final = 512
-"""Of a sentence that another node may have made up."""
+"""The length limit of an error text, which may come from another node."""
 _TROUBLES: Final = frozenset(
     {
         Code.PEER_MISMATCH,
@@ -71,7 +71,7 @@ _TROUBLES: Final = frozenset(
         Code.TOO_LARGE,
     }
 )
-"""What time alone does not mend."""
+"""The errors that do not go away by themselves."""
 
 Answer = TypeVar("Answer", bound=google.protobuf.message.Message)
 
@@ -80,7 +80,7 @@ _PATHS: Final = {
     method.input_type.full_name: f"/{_SERVICE.full_name}/{method.name}"
     for method in _SERVICE.methods
 }
-"""Of each call, by the type of its request."""
+"""The gRPC path of each call, by the type of its request."""
 
 logger = logging.getLogger(__name__)
 
@@ -103,29 +103,29 @@ class PeerCallbacks:
 
 @dataclass(slots=True)
 class Peer:
-    """The way to one other node."""
+    """The connection to one other node."""
 
     node_id: NodeId
     dialling: Dialling
-    """Where it is, what it must show, and what this node shows."""
+    """Its address, the certificates expected of it, and our credentials."""
     callbacks: PeerCallbacks
     trouble: str = ""
     """Why the last greeting failed, in a sentence; empty when it did not."""
     clock: Clock = field(default_factory=Clock)
     connected: bool = False
     faults: int = 0
-    """How often it broke the protocol, or wanted more than its share."""
-    _missed: bool = False
-    """Whether the log says already that it is not reached."""
+    """How often it broke the protocol or exceeded its share."""
+    _logged_unreachable: bool = False
+    """Whether it has already been logged as unreachable."""
     _last_fault: str = ""
     _fault_logged_s: float = -math.inf
     _queue: deque[ConsensusMessage] = field(default_factory=deque)
-    """Encoded, so that each is counted with all that it holds."""
+    """Messages are queued in encoded form, so that their full size is counted."""
     _cosignatures: deque[HeadCosignature] = field(
         default_factory=lambda: deque(maxlen=COSIGNATURES_MAX)
     )
     _asks: bool = False
-    """Whether the next batch of cosignatures asks for some."""
+    """Whether the next batch of cosignatures asks for the peer's own."""
     _leadership_call: LeadershipCall | None = None
     _clock_signal_due: bool = False
     _queued_bytes: int = 0
@@ -134,13 +134,13 @@ class Peer:
     _channel: grpc.aio.Channel | None = None
     _way: Way | None = None
     _streams: int = 0
-    """Rises when a stream begins and when it ends."""
+    """A counter that rises when a stream begins and when it ends."""
     _until_redialled: asyncio.Timeout | None = None
-    _looking: "asyncio.Task[None] | None" = None
+    _diagnosis: "asyncio.Task[None] | None" = None
 
     @property
     def address(self) -> str:
-        """Where it is dialled, host:port."""
+        """The address at which it is dialled, host:port."""
         return self.dialling.address
 
     def hello(self) -> PeerHello:
@@ -148,7 +148,7 @@ class Peer:
         return self.callbacks.hello()
 
     def send(self, message: Message) -> None:
-        """Queue a message; drop it when the queue is full."""
+        """Queues a message, or drops it if the queue is full."""
         wire = consensus_wire.encode(message)
         size = wire.ByteSize()
         if len(self._queue) >= MAX_QUEUED_MESSAGES or (
@@ -161,40 +161,40 @@ class Peer:
         self._filled.set()
 
     def heard(self) -> None:
-        """Dial at once: the peer has greeted us, so it is up."""
+        """Called when the peer has greeted us: it is up, so it is dialled at once."""
         if not self.connected:
             self._redial.set()
 
     def cosign(self, cosignatures: Sequence[HeadCosignature], *, asks: bool = False) -> None:
-        """Queue cosignatures, and maybe ask for this node's; dropped while the stream is down."""
+        """Queues cosignatures, and maybe asks for the peer's. Dropped while the stream is down."""
         if self.connected:
             self._cosignatures.extend(cosignatures)
             self._asks |= asks
             self._filled.set()
 
     def call_leadership(self, call: LeadershipCall) -> None:
-        """Queue a call for another leader, in the place of one that still waits."""
+        """Queues a call for another leader, replacing any that is still queued."""
         if self.connected:
             self._leadership_call = call
             self._filled.set()
 
     def tell_time(self) -> None:
-        """Send a clock signal, made at the moment when it leaves."""
+        """Queues a clock signal, which is created at the moment it is sent."""
         if self.connected:
             self._clock_signal_due = True
             self._filled.set()
 
     def hear_time(self, signal: ClockSignal) -> None:
-        """Take a clock signal of this node; without a stream to it, it counts for nothing."""
+        """Accepts the peer's clock signal; ignored while our stream to it is down."""
         if self.connected and self.clock.received(self.node_id, signal):
             self.tell_time()
 
     async def ask(self, request: google.protobuf.message.Message, kind: type[Answer]) -> Answer:
-        """Make the call that takes this request, and return the answer.
+        """Makes the call that takes this type of request, and returns the response.
 
         Raises:
-            LedgerError: what it answers; CONNECTION_LOST when it does not; MALFORMED or TOO_LARGE
-                when the answer is none.
+            LedgerError: the peer's error; CONNECTION_LOST if it does not respond; MALFORMED or
+                TOO_LARGE if its response is invalid.
         """
         with self._calling() as channel:
             async with asyncio.timeout(_ASK_TIMEOUT_S):
@@ -207,9 +207,9 @@ class Peer:
 
     @contextmanager
     def _calling(self) -> Iterator[grpc.aio.Channel]:
-        """Yield the channel; whatever ends a call there is raised as a LedgerError.
+        """Yields the channel, and raises every failure of a call on it as a LedgerError.
 
-        One that is raised within comes of an answer that is none, and is this node's fault.
+        A LedgerError raised inside comes from an invalid response, and counts as the peer's fault.
         """
         if self._channel is None:
             raise LedgerError(Code.CONNECTION_LOST, f"no channel to {self.node_id}")
@@ -224,12 +224,12 @@ class Peer:
         except TimeoutError as error:
             raise LedgerError(Code.CONNECTION_LOST, f"{self.node_id} does not answer") from error
         except asyncio.CancelledError as error:
-            # A channel that is closed cancels its calls, and that looks as if we were cancelled.
+            # A closed channel cancels its calls, which looks as if this task were cancelled.
             end_if_cancelled()
             raise LedgerError(Code.CONNECTION_LOST, f"{self.node_id} is dialled anew") from error
 
     def note_fault(self, reason: str) -> None:
-        """Count what an honest node does not do, and log it now and then."""
+        """Counts a protocol violation by the peer, and logs it now and then."""
         self.faults, self._last_fault = self.faults + 1, reason[:_TROUBLE_LENGTH]
         now_s = asyncio.get_running_loop().time()
         if now_s - self._fault_logged_s > _LOG_FAULTS_EVERY_S:
@@ -239,35 +239,35 @@ class Peer:
 
     @property
     def warnings(self) -> list[str]:
-        """What an operator should know of this node, in sentences."""
-        said = [self.trouble] if self.trouble else []
+        """Sentences about this peer that the operator should see."""
+        warnings = [self.trouble] if self.trouble else []
         if self.faults:
             times = "once" if self.faults == 1 else f"{self.faults} times"
-            said.append(f"{self.node_id} sent {times} what it should not: {self._last_fault}")
-        return said
+            warnings.append(f"{self.node_id} sent {times} what it should not: {self._last_fault}")
+        return warnings
 
     async def run(self) -> None:
-        """Keep a stream up for ever; reconnect with growing pauses while the peer is away."""
+        """Keeps a stream up for ever, reconnecting with growing pauses while the peer is away."""
         pause = _FIRST_RETRY_S
         try:
             for number in itertools.count():
                 began_s = asyncio.get_running_loop().time()
                 was_up = await self._try(number)
                 end_if_cancelled()
-                # Who greets and hangs up again and again is dialled no more often than who is away.
+                # A peer that keeps greeting and disconnecting gets the back-off of an absent one.
                 was_up &= asyncio.get_running_loop().time() - began_s > _LAST_RETRY_S
                 self._disconnect()
                 pause = await self._wait_to_dial(_FIRST_RETRY_S if was_up else pause)
         finally:
             self._disconnect()
-            if self._looking is not None:
-                self._looking.cancel()
+            if self._diagnosis is not None:
+                self._diagnosis.cancel()
 
     async def _try(self, number: int) -> bool:
-        """Dial once; return whether the stream was up.
+        """Dials once, and returns whether the stream was up.
 
-        What is raised over a peer, over its record or over what it answers is that peer's trouble,
-        whatever it is: it must not end this node. Only the failure of this node's own disk does.
+        Any error caused by a peer, its record or its responses is recorded as that peer's problem
+        and must not stop this node. Only a failure of this node's own disk does.
         """
         try:
             return await self._dial(number)
@@ -282,7 +282,7 @@ class Peer:
             return False
 
     async def _wait_to_dial(self, pause: float) -> float:
-        """Wait out a pause, or less if the peer is heard. Return the next pause."""
+        """Waits for `pause`, or less if the peer greets us. Returns the next pause."""
         try:
             async with asyncio.timeout(pause):
                 await self._redial.wait()
@@ -292,22 +292,22 @@ class Peer:
         return _FIRST_RETRY_S
 
     def redial(self, dialling: Dialling) -> None:
-        """Dial as `dialling` says; a stream that leads elsewhere is left at once."""
+        """Switches to `dialling`, and closes a stream to an outdated endpoint at once."""
         self.dialling = dialling
         if self._until_redialled is not None and not dialling.leads_to(self._way):
             self._until_redialled.reschedule(asyncio.get_running_loop().time())
 
     async def _dial(self, number: int) -> bool:
-        """Keep a stream for as long as it lasts; return whether it was up."""
+        """Runs one stream until it ends, and returns whether it was up."""
         try:
             async with asyncio.timeout(None) as self._until_redialled:
                 self._way = self.dialling.way(number)
                 async with self._way.open() as channel:
                     self._channel = channel
                     try:
-                        # gRPC takes the greeting before there is a connection. It would be old by
-                        # the time it arrives, behind one that was made later for another call, and
-                        # look like that of a node that was put back.
+                        # gRPC would take the greeting before there is a connection. It would then
+                        # arrive late, after a newer one from another call, and make this node look
+                        # rolled back.
                         await is_connected(channel)
                         await self._exchange(channel)
                     finally:
@@ -322,10 +322,10 @@ class Peer:
         return self.connected
 
     async def forward(self, transactions: Sequence[bytes]) -> list[ForwardRefusal]:
-        """Hand transactions to this node as the leader; return those it refused.
+        """Forwards transactions to this peer as the leader, and returns its refusals.
 
         Raises:
-            LedgerError: it may or may not have taken them.
+            LedgerError: the peer may or may not have accepted them.
         """
         request = ForwardTransactionsRequest(hello=self.hello(), transactions=transactions)
         answer = await self.ask(request, ForwardTransactionsResponse)
@@ -334,10 +334,10 @@ class Peer:
     async def fetch_snapshot(
         self, snapshot_id: bytes, first_chunk: int
     ) -> AsyncGenerator[FetchSnapshotResponse, None]:
-        """Read a snapshot that this node has: its manifest, then chunks from one on.
+        """Yields the manifest of one of the peer's snapshots, then its chunks from `first_chunk`.
 
         Raises:
-            LedgerError: CONNECTION_LOST, or what the node says.
+            LedgerError: CONNECTION_LOST, or the peer's error.
         """
         request = FetchSnapshotRequest(
             hello=self.hello(), snapshot_id=snapshot_id, first_chunk=first_chunk
@@ -364,8 +364,8 @@ class Peer:
                 self._greeted(read_answer(raw, ExchangeResponse).hello)
         finally:
             call.cancel()
-            # When the other side hung up, gRPC goes on waiting for messages, and would take those
-            # of the next stream.
+            # After the peer disconnects, gRPC keeps waiting for messages to send, and would consume
+            # those of the next stream.
             self._streams += 1
             self._filled.set()
 
@@ -373,25 +373,25 @@ class Peer:
         if hello.node_id != self.node_id:
             raise LedgerError(Code.PEER_MISMATCH, f"{hello.node_id[:64]} answers at {self.address}")
         self.callbacks.check_greeting(self.node_id, hello)
-        self.connected, self._missed, self.trouble = True, False, ""
+        self.connected, self._logged_unreachable, self.trouble = True, False, ""
         logger.info("stream to peer is up", extra={"peer": self.node_id})
         self.tell_time()
         self.callbacks.greeted(self.node_id)
 
     def _failed(self, error: grpc.aio.AioRpcError | LedgerError) -> None:
-        """Say why a stream ended; what an operator must act on stays in the status."""
+        """Logs why a stream ended. A problem that needs the operator stays in the status."""
         reason = from_rpc(error, self.address) if isinstance(error, grpc.RpcError) else error
         if reason.code is Code.CONNECTION_LOST:
             if self.connected:
                 self._warn(reason)
                 self.trouble = ""
-            elif not self._missed:
+            elif not self._logged_unreachable:
                 fields = {"peer": self.node_id, "reason": str(reason)[:_TROUBLE_LENGTH]}
                 logger.info("peer is not reached", extra=fields)
-            self._missed = True
-            if self._looking is None or self._looking.done():
-                # Beside the retries: looking takes some seconds when nothing answers.
-                self._looking = asyncio.create_task(self._look())
+            self._logged_unreachable = True
+            if self._diagnosis is None or self._diagnosis.done():
+                # In parallel with the retries: the diagnosis takes seconds if nothing answers.
+                self._diagnosis = asyncio.create_task(self._diagnose())
             return
         trouble = f"{self.node_id}: {reason.message}" if reason.code in _TROUBLES else ""
         trouble = trouble[:_TROUBLE_LENGTH]
@@ -399,14 +399,14 @@ class Peer:
             self._warn(reason)
         self.trouble = trouble
 
-    async def _look(self) -> None:
-        """Find out whether it is TLS that keeps the two apart: gRPC says only that it is lost."""
-        mistake = await self.dialling.mistake(self.callbacks.describe_certificate)
+    async def _diagnose(self) -> None:
+        """Finds out whether TLS is the cause: gRPC reports only a lost connection."""
+        tls_error = await self.dialling.tls_error(self.callbacks.describe_certificate)
         if self.connected:
             return
-        trouble = f"{self.node_id}: {mistake.message}" if mistake else ""
-        if mistake is not None and trouble != self.trouble:
-            self._warn(mistake)
+        trouble = f"{self.node_id}: {tls_error.message}" if tls_error else ""
+        if tls_error is not None and trouble != self.trouble:
+            self._warn(tls_error)
         self.trouble = trouble
 
     def _warn(self, reason: LedgerError) -> None:
@@ -427,7 +427,7 @@ class Peer:
                 self._cosignatures.clear()
                 self._asks = False
                 yield ExchangeRequest(cosignatures=batch)
-                continue  # while it was sent more may have come
+                continue  # more may have been queued while it was sent
             if self._leadership_call is not None:
                 call, self._leadership_call = self._leadership_call, None
                 yield ExchangeRequest(leadership_call=call)
@@ -436,7 +436,7 @@ class Peer:
             await self._filled.wait()
 
     def _take_batch(self) -> list[ConsensusMessage]:
-        """Take what waits, to a bound: one message of gRPC's costs more than many of ours."""
+        """Dequeues a bounded batch: one gRPC message costs more than many consensus messages."""
         batch, size, entries = list[ConsensusMessage](), 0, 0
         while self._queue:
             message = self._queue[0]
@@ -450,7 +450,7 @@ class Peer:
         return batch
 
     def _disconnect(self) -> None:
-        """Drop what waits: it is stale by the time the peer is back."""
+        """Drops everything queued: it would be stale by the time the peer is back."""
         self.connected = False
         self._queue.clear()
         self._cosignatures.clear()
@@ -469,26 +469,26 @@ class Transport:
     callbacks: PeerCallbacks
     peers: dict[NodeId, Peer] = field(default_factory=dict)
     clock: Clock = field(default_factory=Clock)
-    """The node's: all that it knows of the time comes over these streams."""
+    """The node's clock. All its knowledge of the others' time comes over these streams."""
     _group: asyncio.TaskGroup | None = None
     _tasks: "dict[NodeId, asyncio.Task[None]]" = field(default_factory=dict)
 
     def send(self, messages: Sequence[Message]) -> None:
-        """Queue messages, each for its recipient."""
+        """Queues each message for its recipient."""
         for message in messages:
             peer = self.peers.get(message.recipient)
             if peer is not None:
                 peer.send(message)
 
     def round_trips(self) -> dict[NodeId, float]:
-        """Return how many seconds a message takes to each connected node and back.
+        """Returns how many seconds a message takes to each connected node and back.
 
         A node is missing for the first moments after it is connected.
         """
         return self.clock.round_trips()
 
     def follow(self, diallings: Iterable[tuple[NodeId, Dialling]]) -> None:
-        """Have exactly these peers; redial those whose ways have changed."""
+        """Sets the peers to exactly these, and redials those whose endpoints have changed."""
         wanted = dict(diallings)
         for gone in self.peers.keys() - wanted.keys():
             del self.peers[gone]
@@ -503,7 +503,7 @@ class Transport:
                 peer.redial(dialling)
 
     async def run(self) -> None:
-        """Keep every stream up; ends only by cancellation or a fault of this program."""
+        """Keeps every stream up; ends only by cancellation or a bug in this program."""
         async with asyncio.TaskGroup() as self._group:
             for peer in self.peers.values():
                 self._start(peer)

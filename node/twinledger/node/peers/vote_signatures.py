@@ -1,4 +1,4 @@
-"""How nodes sign their votes: with the keys by which they prove themselves to each other."""
+"""Signatures of votes, made with the keys of the nodes' transport certificates."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ from twinledger.ledger.names import owner_of
 from twinledger.node.peers.node_records import NodeRecords
 
 SIGNATURE_BYTES_MAX: Final = 72
-"""Of ECDSA P-256, DER."""
+"""The maximum size of an ECDSA P-256 signature in DER."""
 
 _DOMAIN: Final = b"twinledger/v1/vote\x00"
 _ALGORITHM: Final = ec.ECDSA(hashes.SHA256())
@@ -27,8 +27,8 @@ _ALGORITHM: Final = ec.ECDSA(hashes.SHA256())
 class NodeSignatures:
     """Signs with the oldest key of this node's record; verifies by the records of others.
 
-    Who was away while this node changed its certificate knows the old one only, and believes it for
-    as long as it counts.
+    A peer that was away while this node changed its certificate knows only the old one, and trusts
+    it for as long as it is valid.
     """
 
     chain_id: bytes
@@ -36,14 +36,15 @@ class NodeSignatures:
     held: Callable[[], Sequence[Credential]]
 
     def sign(self, statement: bytes) -> bytes:
-        """Return this node's signature."""
+        """Returns this node's signature."""
         return sign_with(self.records.shown(self.held())[-1], self.chain_id, statement)
 
     def verify(self, node: NodeId, statement: bytes, signature: bytes) -> bool:
-        """Whether a node signed this with a key of its record; this node, with one that it shows.
+        """Returns whether a node signed this with a key of its record.
 
-        Its own record may be behind its keys, and its own vote be needed for the leader that will
-        bring it the block.
+        For this node itself, any key that it presents counts too: its record may lag behind its
+        keys, and its own vote may be needed to elect the leader that will bring it the newer
+        record.
         """
         record = self.records.nodes.get(node)
         certificates = {each.der for each in record.certificates} if record else set()
@@ -53,12 +54,12 @@ class NodeSignatures:
         return any(_verifies(each, signature, signed) for each in certificates)
 
     def owner(self, node: NodeId) -> str:
-        """Return the member whose node it is."""
+        """Returns the member whose node it is."""
         return owner_of(node)
 
 
 def sign_with(own: Credential, chain_id: bytes, statement: bytes) -> bytes:
-    """Return the signature of a node that shows this certificate."""
+    """Returns the signature of a statement made with this credential."""
     return _private_key(own.key).sign(_DOMAIN + chain_id + statement, _ALGORITHM)
 
 
@@ -80,7 +81,7 @@ def _private_key(pem: bytes) -> ec.EllipticCurvePrivateKey:
 
 @lru_cache(maxsize=1_024)
 def _public_key(certificate: bytes) -> ec.EllipticCurvePublicKey | None:
-    """The key of a certificate; None where members put something else into the ledger."""
+    """Returns a certificate's key; None if the ledger holds something else in its stead."""
     try:
         return public_key(certificate)
     except LedgerError:
