@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from twinledger.node.main import run
-from twinledger.node.ordering.governor import Governor
+from twinledger.node.ordering.reconfiguration import Governor
 from twinledger.node.ordering.replica import Replica
 
 

@@ -35,11 +35,11 @@ from twinledger.node.monitoring.order_alarm import OrderAlarm
 from twinledger.node.monitoring.shutting_out import ShuttingOut
 from twinledger.node.ordering.applier import Applier
 from twinledger.node.ordering.feed import Feed
-from twinledger.node.ordering.governor import Governor, Judge
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.reads import ReadHeights
+from twinledger.node.ordering.reconfiguration import Governor, Judge
 from twinledger.node.ordering.replica import Replica, ReplicaCallbacks
 from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers.dialling import Dialling

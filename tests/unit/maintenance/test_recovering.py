@@ -36,7 +36,7 @@ from twinledger.maintenance.recovery import (
     make_draft,
     survivor,
 )
-from twinledger.node.ordering.governor import Judge
+from twinledger.node.ordering.reconfiguration import Judge
 from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.folder.data_folder import DataFolder

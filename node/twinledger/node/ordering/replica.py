@@ -29,8 +29,8 @@ from twinledger.ledger.limits import Limits
 from twinledger.node.clock import Clock
 from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.arrivals import Arrivals
+from twinledger.node.ordering.bans import Defiance
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
-from twinledger.node.ordering.defiance import Defiance
 from twinledger.node.peers.transport import Transport
 from twinledger.storage.folder.peer_memory import PeerMemory
 from twinledger.storage.log.store import LogStore

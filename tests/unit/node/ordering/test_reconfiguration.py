@@ -8,7 +8,7 @@ from tests.unit.consortium.governed import World, remove
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY
-from twinledger.node.ordering.governor import PATIENCE, PATIENCE_WITH_LEADER, Governor, Judge
+from twinledger.node.ordering.reconfiguration import PATIENCE, PATIENCE_WITH_LEADER, Governor, Judge
 
 A, B, C, D = (NodeId(f"{name}-1") for name in "abcd")
 

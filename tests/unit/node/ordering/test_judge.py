@@ -10,7 +10,7 @@ from tests.unit.consortium.recovery.drafting import recovery
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Configuration, Index, NodeId, Verdict
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.ordering.governor import Judge
+from twinledger.node.ordering.reconfiguration import Judge
 from twinledger.storage.chain.reader import ChainReader
 
 STRANGER = NodeId("stranger")

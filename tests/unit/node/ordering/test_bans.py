@@ -2,7 +2,7 @@
 
 from tests.unit.node.led import BEFORE, ME
 from twinledger.consensus import Heartbeat, Index, NodeId, PreVoteRequest, Term, VoteResponse
-from twinledger.node.ordering.defiance import Defiance
+from twinledger.node.ordering.bans import Defiance
 
 OTHER = NodeId("other")
 HEARTBEAT = Heartbeat(BEFORE, ME, Term(9), Index(0), 1)
