@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from twinledger.node.main import run
-from twinledger.node.ordering.reconfiguration import Governor
+from twinledger.node.ordering.reconfiguration import Reconfigurer
 from twinledger.node.ordering.replica import Replica
 
 
@@ -13,6 +13,6 @@ def keep(*_: Any) -> None:
     """Do nothing that would end its part in ordering."""
 
 
-Governor.step = keep  # type: ignore[method-assign,assignment]
+Reconfigurer.step = keep  # type: ignore[method-assign,assignment]
 Replica.transfer_leadership = keep  # type: ignore[method-assign,assignment]
 sys.exit(run(Path(sys.argv[sys.argv.index("--config") + 1])))

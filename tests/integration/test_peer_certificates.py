@@ -219,7 +219,7 @@ def test_no_node_is_dialled_by_a_certificate_that_names_another(node):
     """The other would be dialled twice, and takes one stream of each node."""
     copied = node.held[NodeId(HONEST)]
     change(node, other_0_1=[copied], other_1_1=[copied])
-    ways = {node_id: len(each.ways) for node_id, each in diallings(node.node.resources)}
+    ways = {node_id: len(each.endpoints) for node_id, each in diallings(node.node.resources)}
     assert ways == {HONEST: 1, OTHER: 0}
 
 

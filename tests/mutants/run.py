@@ -32,8 +32,8 @@ from twinledger.simulation import InvariantBroken, run
 for seed in range(int(sys.argv[1])):
     try:
         run(seed, 5, 5000)
-    except InvariantBroken as found:
-        sys.exit(f"seed {seed}: {found}".splitlines()[0])
+    except InvariantBroken as broken:
+        sys.exit(f"seed {seed}: {broken}".splitlines()[0])
 """
 
 
@@ -132,10 +132,10 @@ def first_failure(copy: Path) -> str | None:
 
 def named(output: str) -> str:
     """Return the test that failed or hung. That none did, and yet pytest failed, proves nothing."""
-    found = KILLER.search(output) or HUNG.search(output)
-    if found is None:
+    match = KILLER.search(output) or HUNG.search(output)
+    if match is None:
         raise RuntimeError(f"pytest did not run:\n{output}")
-    return found.group(1)
+    return match.group(1)
 
 
 def first_bad_seed(copy: Path, seeds: int) -> str | None:

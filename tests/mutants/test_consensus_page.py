@@ -50,8 +50,8 @@ def test_every_file_of_the_core_stands_in_the_table_or_only_holds_words() -> Non
     words = {"__init__", "types", "value", "errors", "configuration", "messages", "invariant"}
     faces = {"ready", "settings", "dropped"}
     core = {path.stem for path in (ROOT / SOURCES[0]).glob("*.py")}
-    told = {name for _, files, _ in features() for name in named(files)}
-    assert core - told - words - faces == set()
+    listed = {name for _, files, _ in features() for name in named(files)}
+    assert core - listed - words - faces == set()
 
 
 def test_the_page_counts_the_mutants() -> None:

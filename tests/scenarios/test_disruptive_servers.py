@@ -110,7 +110,7 @@ def test_a_leader_with_a_bare_quorum_stays() -> None:
 
 
 def test_one_that_campaigns_again_and_again_and_wants_no_vote_keeps_nobody_from_leading() -> None:
-    """It claims the newest log when it asks for consents, and the oldest when it asks for votes."""
+    """It claims the newest log when it asks for pre_votes, and the oldest when it asks for votes."""
     cluster = Cluster("abcd")
     cluster.crash("d")
     for name in "abc":
@@ -118,10 +118,10 @@ def test_one_that_campaigns_again_and_again_and_wants_no_vote_keeps_nobody_from_
     time_out_one_after_another(cluster)
 
     for _ in range(4 * ELECTION_TICKS):
-        consents = consents_to_d(cluster)
-        if consents is not None:
+        pre_votes = pre_votes_to_d(cluster)
+        if pre_votes is not None:
             for name in (A, B, C):
-                request = VoteRequest(D, name, consents.term, Index(0), Term(0), consents)
+                request = VoteRequest(D, name, pre_votes.term, Index(0), Term(0), pre_votes)
                 cluster[name].step(request)
         cluster.tick("a", "b", "c")
 
@@ -129,7 +129,7 @@ def test_one_that_campaigns_again_and_again_and_wants_no_vote_keeps_nobody_from_
     assert cluster["a"].term < 5
 
 
-def test_nobody_consents_to_the_term_after_one_that_has_just_begun() -> None:
+def test_nobody_pre_votes_to_the_term_after_one_that_has_just_begun() -> None:
     """Else d, who is asked for its vote, could be let campaign before the others are asked."""
     cluster = Cluster("abcd")
     for name in "abc":
@@ -138,7 +138,7 @@ def test_nobody_consents_to_the_term_after_one_that_has_just_begun() -> None:
     begun = cluster.waiting(VoteRequest, recipient=D)[0].proof
     cluster.crash("d")
 
-    assert consents_to_d(cluster, begun) is None
+    assert pre_votes_to_d(cluster, begun) is None
 
 
 def test_one_that_asks_for_the_same_votes_again_and_again_holds_nobody_up() -> None:
@@ -162,8 +162,8 @@ def time_out_one_after_another(cluster: Cluster) -> None:
         cluster.restart(name)
 
 
-def consents_to_d(cluster: Cluster, begun: QuorumProof | None = None) -> QuorumProof | None:
-    """Ask the others to let d campaign in the next term. Return the consents of a quorum, if any.
+def pre_votes_to_d(cluster: Cluster, begun: QuorumProof | None = None) -> QuorumProof | None:
+    """Ask the others to let d campaign in the next term. Return the pre_votes of a quorum, if any.
 
     `begun` shows them the present term; by default it is what their disks hold.
     """
@@ -175,5 +175,5 @@ def consents_to_d(cluster: Cluster, begun: QuorumProof | None = None) -> QuorumP
     granted = cluster.waiting(PreVoteResponse, recipient=D, term=term, granted=True)
     signatures = {each.sender: each.signature for each in granted}
     signatures |= dict(quorum_proof(term, "d", "d").signatures)
-    consents = QuorumProof(term, D, False, tuple(sorted(signatures.items())))
-    return consents if len(signatures) >= 3 else None
+    pre_votes = QuorumProof(term, D, False, tuple(sorted(signatures.items())))
+    return pre_votes if len(signatures) >= 3 else None

@@ -37,8 +37,8 @@ def test_a_vote_does_not_leave_before_it_is_synced() -> None:
     cluster.nodes["c"].hold_syncs = False
     (answer,) = cluster.nodes["c"].work()
 
-    consents = quorum_proof(5, "a", *"abc").encode()
-    assert cluster.disk("c").hard_state == HardState(Term(5), NodeId("a"), consents)
+    pre_votes = quorum_proof(5, "a", *"abc").encode()
+    assert cluster.disk("c").hard_state == HardState(Term(5), NodeId("a"), pre_votes)
     assert answer == vote("c", "a", term=5)
 
 

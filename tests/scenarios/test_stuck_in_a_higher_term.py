@@ -14,8 +14,8 @@ def test_the_leader_learns_of_the_higher_term_and_all_meet_above_it() -> None:
     cluster.elect("a")
     cluster.crash("c")
     cluster.propose("a", b"one", b"two")
-    consents = quorum_proof(9, "c", "b", "c")
-    cluster.disk("c").hard_state = HardState(Term(9), NodeId("c"), consents.encode())
+    pre_votes = quorum_proof(9, "c", "b", "c")
+    cluster.disk("c").hard_state = HardState(Term(9), NodeId("c"), pre_votes.encode())
     cluster.restart("c")
 
     cluster.tick(times=1)

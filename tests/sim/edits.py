@@ -1,4 +1,4 @@
-"""Wrong edits of the code under test, by its own text: no mutant outlives its target."""
+"""Mutants made by editing a function's source text; an edit that no longer matches fails."""
 
 import inspect
 import textwrap

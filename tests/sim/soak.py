@@ -41,7 +41,7 @@ class Tally:
     """What all worlds so far amount to."""
 
     def __init__(self) -> None:
-        self.began = self.told = time.monotonic()
+        self.began = self.reported = time.monotonic()
         self.sums = Counter[str]()
 
     def add(self, result: Result) -> None:
@@ -52,8 +52,8 @@ class Tally:
 
     def report(self, *, now: bool = False) -> None:
         elapsed = time.monotonic() - self.began
-        if now or time.monotonic() - self.told > REPORT_SECONDS:
-            self.told = time.monotonic()
+        if now or time.monotonic() - self.reported > REPORT_SECONDS:
+            self.reported = time.monotonic()
             sums = ", ".join(f"{number:,} {name}" for name, number in self.sums.items())
             rate = self.sums["events"] / max(elapsed, 1e-9)
             print(f"{elapsed:7.0f} s: {sums}, {rate:,.0f} events/s", flush=True)

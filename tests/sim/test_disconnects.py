@@ -1,4 +1,4 @@
-"""Broken streams: they end the reign of a leader that crashed, and of no other."""
+"""Broken streams unseat a leader that crashed, and no other."""
 
 from typing import Any
 
@@ -41,7 +41,7 @@ def test_the_others_learn_that_a_crashed_node_hung_up() -> None:
     crashes = QUIET | {"faults": ("crash-one",), "reports_disconnects": True}
     run(1, 5, 1_000, listener=lines.append, **crashes)
     (first, crashed), *_ = [
-        (place, line.split()[1]) for place, line in enumerate(lines) if " crash " in line
+        (position, line.split()[1]) for position, line in enumerate(lines) if " crash " in line
     ]
-    told = [line.split()[1] for line in lines[first:] if f"hung-up peer={crashed}" in line]
-    assert len(set(told[:4]) - {crashed}) == 4
+    notified = [line.split()[1] for line in lines[first:] if f"hung-up peer={crashed}" in line]
+    assert len(set(notified[:4]) - {crashed}) == 4

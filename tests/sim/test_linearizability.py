@@ -35,10 +35,10 @@ def explained_by_any_order(calls: list[Call]) -> bool:
 
 def fits(order: tuple[Call, ...]) -> bool:
     value = 0
-    for place, one in enumerate(order):
+    for position, one in enumerate(order):
         if any(
             later.returned is not None and later.returned < one.invoked
-            for later in order[place + 1 :]
+            for later in order[position + 1 :]
         ):
             return False
         if one.operation.action is Action.WRITE:

@@ -1,4 +1,4 @@
-"""The mended world has as long to come to rest as its windows need, and its clients let it."""
+"""A healed world gets as long to converge as its windows need, and its clients back off."""
 
 from dataclasses import replace
 from itertools import pairwise

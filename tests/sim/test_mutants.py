@@ -1,6 +1,7 @@
-"""The simulator finds what it is there to find: each wrong edit of core, driver or disk dies.
+"""The simulator detects each wrong edit of core, driver or disk.
 
-Twice for the promises: once by the check of what leaves a node, once without it, by what follows.
+Durability bugs are detected twice: by the check of outgoing messages, and without that check by
+their consequences.
 """
 
 from collections.abc import Callable
@@ -135,7 +136,7 @@ def unchecked_promises(monkeypatch: Patch) -> None:
 @pytest.mark.parametrize("mutant", [vote_not_persisted, term_and_vote_not_persisted])
 def test_a_forgotten_vote_elects_two_leaders(mutant: Mutant, monkeypatch: Patch) -> None:
     mutant(monkeypatch)
-    found = hunt(
+    invariant = hunt(
         range(100),  # two seldom ask for votes at once: the worse one stands back
         nodes=3,
         faults=("clock-jump", "crash-leader"),
@@ -143,7 +144,7 @@ def test_a_forgotten_vote_elects_two_leaders(mutant: Mutant, monkeypatch: Patch)
         targeted_fault_probability=0.5,
         besides="liveness",
     )
-    assert found == "election safety"
+    assert invariant == "election safety"
 
 
 @pytest.mark.usefixtures("unchecked_promises")
@@ -160,7 +161,7 @@ def test_a_disk_that_lies_about_its_sync_loses_what_was_committed(monkeypatch: P
 
 def test_a_previous_entry_that_is_not_checked_tears_the_logs_apart(monkeypatch: Patch) -> None:
     previous_entry_not_checked(monkeypatch)
-    found = hunt(
+    invariant = hunt(
         range(40),
         events=2_000,
         faults=("partition", "crash-leader"),
@@ -171,7 +172,7 @@ def test_a_previous_entry_that_is_not_checked_tears_the_logs_apart(monkeypatch: 
         max_inflight_messages=64,
         max_append_entries=1,
     )
-    assert found == "log matching"
+    assert invariant == "log matching"
 
 
 def test_counting_for_an_earlier_term_is_seen(monkeypatch: Patch) -> None:

@@ -51,8 +51,8 @@ def test_whoever_lost_data_is_removed_and_its_successor_learns_before_it_votes(
         for old in lost(world):
             assert old.id in history[-1].removed
         for name in list(world.context.processes)[5:]:
-            learned = [place for place, step in enumerate(history) if name in step.learners]
-            voted = [place for place, step in enumerate(history) if name in step.voters]
+            learned = [position for position, step in enumerate(history) if name in step.learners]
+            voted = [position for position, step in enumerate(history) if name in step.voters]
             assert learned[0] < voted[0]
             assert name in history[-1].voters
             replaced += 1

@@ -46,18 +46,18 @@ def test_listening_changes_nothing() -> None:
 
 
 def test_progress_is_told_every_thousand_events() -> None:
-    told: list[int] = []
-    run(3, 3, 3_500, progress=told.append)
-    assert len(told) == 3
-    assert told == sorted(told)
+    reported: list[int] = []
+    run(3, 3, 3_500, progress=reported.append)
+    assert len(reported) == 3
+    assert reported == sorted(reported)
 
 
 def test_a_broken_world_tells_seed_knobs_and_last_events(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Disk, "sync", lambda _disk, _sequence: None)
-    with pytest.raises(InvariantBroken) as found:
+    with pytest.raises(InvariantBroken) as raised:
         run(7, 5, 2_000)
-    report = str(found.value)
-    assert report.startswith(found.value.name)
+    report = str(raised.value)
+    assert report.startswith(raised.value.name)
     assert "seed 7, 5 nodes" in report
     assert "election_ticks=" in report
     assert 1 <= len(report.split("last events:\n")[1].splitlines()) <= 50

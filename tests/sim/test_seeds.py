@@ -20,7 +20,7 @@ Property = Callable[[str, object], None]
 
 
 def run_group(group: int, record_property: Property) -> list[Result]:
-    results = [run(group * GROUP + place, nodes, EVENTS) for place, nodes in enumerate(SIZES)]
+    results = [run(group * GROUP + position, nodes, EVENTS) for position, nodes in enumerate(SIZES)]
     for result in results:
         record_property(SEED_LINE, result.line())
     return results

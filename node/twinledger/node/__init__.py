@@ -12,7 +12,7 @@ node_signatures (how they sign votes), shutting_out (whom the operator no longer
 (who may connect), open_files and connections (how many may), barring and channelz (who floods, and
 is kept out), dialling, transport, consensus_wire and peer_bounds (between nodes), pool and
 preparation (what waits, and the checks made meanwhile), submission, proposer (how it gets ordered),
-leader_watch, its alarms and defiance (what becomes of a leader that does not), applier, feed and
+leader_watch, its alarms and bans (what becomes of a leader that does not), applier, feed and
 watchers (who is told), pieces (how long work lets others in), reads, updates, disk_watch; and
 services/ (what clients call).
 """

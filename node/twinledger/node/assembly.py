@@ -39,7 +39,7 @@ from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.reads import ReadHeights
-from twinledger.node.ordering.reconfiguration import Governor, Judge
+from twinledger.node.ordering.reconfiguration import Judge, Reconfigurer
 from twinledger.node.ordering.replica import Replica, ReplicaCallbacks
 from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers.dialling import Dialling
@@ -111,7 +111,7 @@ class Parts:
         self.applier = self._build_applier(parent, protocol_versions)
 
         self.monitors = self._build_monitors()
-        self.governor = Governor(
+        self.reconfigurer = Reconfigurer(
             judge=Judge(chain, folder.chain_id),
             replica=replica,
             certified_height=lambda: self.feed.certified_height,
@@ -170,7 +170,7 @@ class Parts:
         callbacks = PeerCallbacks(
             hello=resources.hello,
             check_greeting=resources.check_greeting,
-            describe_certificate=resources.records.whose,
+            describe_certificate=resources.records.describe_certificate,
             lost=self._messages_lost,
             greeted=self._peer_greeted,
         )
@@ -307,7 +307,7 @@ class Parts:
 def diallings(resources: Resources) -> list[tuple[NodeId, Dialling]]:
     """How every other node is dialled now."""
     elsewhere, records = resources.configuration.peers.root, resources.records
-    own = tuple(records.shown_to_peers(resources.held.held))
+    own = tuple(records.presentable_to_peers(resources.held.held))
 
     def dialling(node: Node) -> Dialling:
         address = elsewhere.get(node.node_id, node.peer_address)

@@ -105,7 +105,7 @@ class Resources:
                 nodes,
                 arriving.fork.height + 1 if arriving else stores.chain.applied_height or 0,
                 insecure=configuration.transport.insecure,
-                given=given,
+                profile=given,
                 shut_out=shutting_out.read(folder.path),
             ),
             stores=stores,

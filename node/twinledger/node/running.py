@@ -150,7 +150,7 @@ class Node:
         for beat in itertools.count():
             parts.monitors.look(self.resources.records, parts.replica.clock.now_us())
             parts.replica.note_acknowledged(memory)
-            parts.governor.step()
+            parts.reconfigurer.step()
             self._look_for_keys()
             if beat % _SAVE_MEMORY_EVERY == 0 and not parts.monitors.disk.low:
                 try:
@@ -224,7 +224,7 @@ def _tiles(resources: Resources, parts: Parts, ports: Ports) -> Any:
     if address is None:
         return None
     part = importlib.import_module("twinledger.node.tiles.server")
-    shown = None if records.insecure else lambda: records.shown(resources.held.held)
+    shown = None if records.insecure else lambda: records.presentable(resources.held.held)
     tiles = Tiles(resources.stores.chain, resources.keys.log, lambda: parts.heads.certificate)
     return part.TileServer(address, tiles, ports.door, shown, ports.shares.tiles)
 

@@ -193,11 +193,11 @@ class Ports:
     def _client_tls(self) -> Tls | None:
         """Clients sign what they send: they need no certificate."""
         records = self._resources.records
-        return None if records.insecure else Tls.of(records.shown(self._resources.held.held))
+        return None if records.insecure else Tls.of(records.presentable(self._resources.held.held))
 
     def _peer_tls(self) -> Tls | None:
         records = self._resources.records
-        own = records.shown_to_peers(self._resources.held.held)
+        own = records.presentable_to_peers(self._resources.held.held)
         return None if records.insecure else Tls.of(own, records.roots())
 
     def executed(self, written: Collection[bytes]) -> None:

@@ -388,14 +388,14 @@ class Cluster:
 
     def sent(self, kind: type[Sent], **fields: object) -> list[Sent]:
         """Every message of this class that was ever delivered or lost, with these fields."""
-        found = [message for message in self.seen if isinstance(message, kind)]
-        return [m for m in found if all(getattr(m, k) == v for k, v in fields.items())]
+        messages = [message for message in self.seen if isinstance(message, kind)]
+        return [m for m in messages if all(getattr(m, k) == v for k, v in fields.items())]
 
     def waiting(self, kind: type[Sent], **fields: object) -> list[Sent]:
         """Every message of this class that has left and not arrived, with these fields."""
         self._collect()
-        found = [message for message in self.network if isinstance(message, kind)]
-        return [m for m in found if all(getattr(m, k) == v for k, v in fields.items())]
+        messages = [message for message in self.network if isinstance(message, kind)]
+        return [m for m in messages if all(getattr(m, k) == v for k, v in fields.items())]
 
     def role(self, name: str) -> Role:
         return self[name].role
@@ -431,8 +431,8 @@ def vote_request(
 ) -> VoteRequest:
     """Return a request for a vote that a, b and c consented to."""
     log = Index(last_index), Term(last_term)
-    consents = quorum_proof(term, candidate, *"abc")
-    return VoteRequest(NodeId(candidate), NodeId(voter), Term(term), *log, consents)
+    pre_votes = quorum_proof(term, candidate, *"abc")
+    return VoteRequest(NodeId(candidate), NodeId(voter), Term(term), *log, pre_votes)
 
 
 def consent(voter: str, candidate: str, term: int) -> PreVoteResponse:

@@ -76,9 +76,9 @@ def test_any_bytes_are_read_exactly_or_refused(data: bytes) -> None:
 
 
 @given(st.binary(min_size=1, max_size=3), st.integers(0, len(JOINT.encode()) - 1))
-def test_a_damaged_encoding_is_read_exactly_or_refused(patch: bytes, place: int) -> None:
+def test_a_damaged_encoding_is_read_exactly_or_refused(patch: bytes, position: int) -> None:
     good = JOINT.encode()
-    data = good[:place] + patch + good[place + len(patch) :]
+    data = good[:position] + patch + good[position + len(patch) :]
     try:
         configuration = Configuration.decode(data)
     except BadConfiguration:

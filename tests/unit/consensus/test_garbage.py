@@ -1,4 +1,4 @@
-"""Whatever peers send, the core neither raises nor breaks a promise.
+"""Whatever peers send, the core neither raises nor breaks an invariant.
 
 Messages are drawn near the truth (right ids, small numbers) and far from it, and thrown at a node
 in any role. What must hold after each: the term never goes back; the vote of a term never changes;

@@ -82,8 +82,8 @@ def test_the_first_conflict_is_found() -> None:
 
 def test_the_last_entry_not_newer_than_a_term_is_found() -> None:
     log = log_on(disk_with(1, 1, 3, 3, 5))
-    found = [log.last_index_of_term_at_most(Term(term), Index(9)) for term in range(7)]
-    assert found == [0, 2, 2, 4, 4, 5, 5]
+    indexes = [log.last_index_of_term_at_most(Term(term), Index(9)) for term in range(7)]
+    assert indexes == [0, 2, 2, 4, 4, 5, 5]
     assert log.last_index_of_term_at_most(Term(5), Index(3)) == 3
 
 

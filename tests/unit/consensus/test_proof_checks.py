@@ -1,4 +1,4 @@
-"""What a node believes of what peers show it about terms and leaders."""
+"""Which quorum proofs of terms and leaders a node accepts from its peers."""
 
 from dataclasses import replace
 from typing import Any
@@ -59,7 +59,7 @@ def changed(**fields: Any) -> QuorumProof:
 
 
 @pytest.mark.parametrize(
-    "shown",
+    "presented",
     [
         None,
         quorum_proof(8, "c", *"bc"),
@@ -81,11 +81,11 @@ def changed(**fields: Any) -> QuorumProof:
         "one signer twice",
         "a forged signature",
         "the signature of another",
-        "consents to another candidate",
-        "consents as votes",
+        "pre_votes to another candidate",
+        "pre_votes as votes",
     ],
 )
-def test_a_higher_term_needs_the_proof_of_a_quorum(shown: QuorumProof | None) -> None:
+def test_a_higher_term_needs_the_proof_of_a_quorum(presented: QuorumProof | None) -> None:
     for message in (
         StaleTerm(C, B, HIGH),
         VoteRequest(C, B, HIGH, Index(9), Term(8)),
@@ -93,7 +93,7 @@ def test_a_higher_term_needs_the_proof_of_a_quorum(shown: QuorumProof | None) ->
         PreVoteRequest(C, B, Term(HIGH + 1), Index(9), Term(8)),
     ):
         cluster = Cluster("abc", learners="d")
-        cluster["b"].step(replace(message, proof=shown))
+        cluster["b"].step(replace(message, proof=presented))
         assert cluster["b"].term == 0
 
         # The same from another, with all that it takes.
@@ -133,7 +133,7 @@ def test_a_message_that_shows_no_proof_moves_no_term(message: Message) -> None:
 @pytest.mark.parametrize(
     "votes",
     [None, quorum_proof(1, "c", *"abc"), quorum_proof(1, "a", *"abc", elected=True)],
-    ids=["no votes", "consents only", "votes for another"],
+    ids=["no votes", "pre_votes only", "votes for another"],
 )
 def test_who_was_not_elected_leads_nobody_and_resets_no_timer(votes: QuorumProof | None) -> None:
     cluster = Cluster("abc")
@@ -156,9 +156,9 @@ def test_a_leader_shows_its_votes_until_a_follower_answers() -> None:
     cluster.crash("c")
     cluster.elect("a")
     cluster.tick("a", times=3)
-    shown = {name: cluster.sent(Heartbeat, recipient=name)[-1].proof for name in "bc"}
-    assert shown["b"] is None
-    assert shown["c"] == quorum_proof(1, "a", *"ab", elected=True)
+    presented = {name: cluster.sent(Heartbeat, recipient=name)[-1].proof for name in "bc"}
+    assert presented["b"] is None
+    assert presented["c"] == quorum_proof(1, "a", *"ab", elected=True)
 
 
 def test_a_restarted_follower_takes_its_leader_again() -> None:
@@ -186,7 +186,7 @@ def test_a_restarted_follower_takes_its_leader_again_whose_voters_have_other_key
 
 
 @pytest.mark.parametrize(
-    "shown",
+    "presented",
     [
         quorum_proof(1, "a", *"abc"),
         quorum_proof(2, "c", *"abc"),
@@ -194,11 +194,11 @@ def test_a_restarted_follower_takes_its_leader_again_whose_voters_have_other_key
     ],
     ids=["to another candidate", "to another term", "votes"],
 )
-def test_a_vote_needs_consents_to_this_candidate_in_this_term(shown: QuorumProof) -> None:
+def test_a_vote_needs_pre_votes_to_this_candidate_in_this_term(presented: QuorumProof) -> None:
     cluster = Cluster("abc")
     cluster["b"].step(StaleTerm(A, B, Term(1), quorum_proof(1, "a", *"abc")))
     request = vote_request("c", "b", 1)
-    cluster["b"].step(replace(request, proof=shown))
+    cluster["b"].step(replace(request, proof=presented))
     assert cluster["b"].vote is None
     cluster.tick("b", times=ELECTION_TICKS, settle=False)
     cluster["b"].step(request)
@@ -218,7 +218,7 @@ def test_a_forged_vote_does_not_count() -> None:
 # Who is let campaign.
 
 
-def consents(cluster: Cluster, voter: str, candidate: str, order: bytes = b"") -> bool:
+def pre_votes(cluster: Cluster, voter: str, candidate: str, order: bytes = b"") -> bool:
     """Ask a voter, which is in the term of the candidate; whether it lets it campaign."""
     core = cluster[voter]
     log = Index(99), core.term
@@ -231,9 +231,9 @@ def consents(cluster: Cluster, voter: str, candidate: str, order: bytes = b"") -
 def test_a_term_that_has_begun_gets_its_chance_before_the_next() -> None:
     cluster = Cluster("abc")
     cluster["b"].step(StaleTerm(C, B, Term(1), quorum_proof(1, "c", *"bc")))
-    assert not consents(cluster, "b", "a")
+    assert not pre_votes(cluster, "b", "a")
     cluster.tick("b", times=ELECTION_TICKS // 2, settle=False)
-    assert consents(cluster, "b", "a")
+    assert pre_votes(cluster, "b", "a")
 
 
 @pytest.mark.parametrize("log", [0, 1], ids=["voted for", "not voted for"])
@@ -244,10 +244,10 @@ def test_who_campaigned_in_vain_lets_others_try_first(log: int) -> None:
     assert cluster["b"].vote == (None if log else C)
 
     cluster.tick("b", times=2 * ELECTION_TICKS - 1, settle=False)
-    assert not consents(cluster, "b", "c")
-    assert consents(cluster, "b", "a")
+    assert not pre_votes(cluster, "b", "c")
+    assert pre_votes(cluster, "b", "a")
     cluster.tick("b", settle=False)
-    assert consents(cluster, "b", "c")
+    assert pre_votes(cluster, "b", "c")
 
 
 def test_who_led_need_not_wait_for_others() -> None:
@@ -255,7 +255,7 @@ def test_who_led_need_not_wait_for_others() -> None:
     cluster["b"].step(vote_request("c", "b", 1))
     cluster.follow("b", "c", term=1)
     cluster.tick("b", times=ELECTION_TICKS, settle=False)
-    assert consents(cluster, "b", "c")
+    assert pre_votes(cluster, "b", "c")
 
 
 def began(candidates: str) -> Cluster:
@@ -269,7 +269,7 @@ def began(candidates: str) -> Cluster:
 def wait_of_c(cluster: Cluster) -> int:
     """Return after how many election timeouts b lets c campaign."""
     for timeouts in range(100):
-        if consents(cluster, "b", "c"):
+        if pre_votes(cluster, "b", "c"):
             return timeouts
         cluster.tick("b", times=ELECTION_TICKS, settle=False)
     pytest.fail("c is never let campaign")
@@ -289,7 +289,7 @@ def test_a_wait_ends_when_another_leads() -> None:
 def test_a_wait_ends_when_this_node_leads() -> None:
     cluster = began("cccc")
     cluster.elect("b")
-    assert consents(cluster, "b", "c", ordered("b", "c", term=6))
+    assert pre_votes(cluster, "b", "c", ordered("b", "c", term=6))
 
 
 @pytest.mark.parametrize(("led", "wait"), [(16 * ELECTION_TICKS - 1, 4), (16 * ELECTION_TICKS, 1)])
@@ -337,11 +337,11 @@ def test_only_the_leader_can_let_its_successor_campaign_while_it_is_heard() -> N
         ("b", ordered("c", "c", term=2)),
         ("d", ordered("a", "d", term=2)),
     ):
-        assert not consents(cluster, voter, "c", forged)
+        assert not pre_votes(cluster, voter, "c", forged)
         # After one that is forged no other is looked at for an election timeout.
-        assert not consents(cluster, voter, "c", ordered("a", "c", term=2))
+        assert not pre_votes(cluster, voter, "c", ordered("a", "c", term=2))
         cluster.tick(times=ELECTION_TICKS)
-        assert consents(cluster, voter, "c", ordered("a", "c", term=2))
+        assert pre_votes(cluster, voter, "c", ordered("a", "c", term=2))
 
 
 def test_the_order_of_a_leader_that_is_not_known_here_is_not_held_against_its_successor() -> None:
@@ -428,8 +428,8 @@ def test_no_few_who_are_cut_off_from_the_others_vote_for_each_other() -> None:
     """They consent, for they hear no leader. One liar among them could else lead them all."""
     cluster = Cluster("abcdef")
     cluster.tick("b", times=(proof_checks._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
-    consents = quorum_proof(1, "f", *"bcf")
-    cluster["b"].step(VoteRequest(NodeId("f"), B, Term(1), Index(0), Term(0), consents))
+    pre_votes = quorum_proof(1, "f", *"bcf")
+    cluster["b"].step(VoteRequest(NodeId("f"), B, Term(1), Index(0), Term(0), pre_votes))
     assert (cluster["b"].term, cluster["b"].vote) == (0, None)
 
 
@@ -520,15 +520,15 @@ def test_a_leader_hands_over_when_too_few_are_left_who_could_vote_for_it(
 def test_who_voted_for_two_leaders_of_one_term_is_named() -> None:
     cluster = Cluster("abcde")
     cluster.follow("b", "a", term=1)
-    shown = quorum_proof(1, "c", *"cde", elected=True)
-    forged = replace(shown, signatures=((A, b"forged"), *shown.signatures))
+    presented = quorum_proof(1, "c", *"cde", elected=True)
+    forged = replace(presented, signatures=((A, b"forged"), *presented.signatures))
     for _ in range(2):
         cluster["b"].step(beat("c", 1, forged))
     assert cluster["b"].double_voters == {C, D, E}
     assert cluster["b"].leader == A
 
 
-def test_nobody_is_named_for_consents_to_two_candidates_or_for_votes_in_two_terms() -> None:
+def test_nobody_is_named_for_pre_votes_to_two_candidates_or_for_votes_in_two_terms() -> None:
     cluster = Cluster("abcde")
     cluster.follow("b", "a", term=1)
     cluster["b"].step(beat("d", 1, quorum_proof(1, "d", *"cde")))
@@ -563,7 +563,7 @@ def test_who_lost_power_before_it_could_write_the_votes_down_is_shown_them_again
     assert cluster["b"].leader == A
 
 
-def test_who_begins_with_an_epoch_votes_by_the_consents_of_those_who_vote_in_it() -> None:
+def test_who_begins_with_an_epoch_votes_by_the_pre_votes_of_those_who_vote_in_it() -> None:
     for initial_voters, granted in ((), False), ((D, E, NodeId("f")), True):
         cluster = Cluster("abcd", outsiders="xyz", initial_voters=initial_voters)
         request = replace(vote_request("e", "x", 9), proof=quorum_proof(9, "e", *"de"))

@@ -1,4 +1,4 @@
-"""The core draws nothing from the outside: not the time, not chance, not the network."""
+"""The core uses no clock, no random source and no network."""
 
 import ast
 from pathlib import Path
@@ -20,13 +20,13 @@ PURE = {
 
 
 def imports(path: Path) -> set[str]:
-    found: set[str] = set()
+    modules: set[str] = set()
     for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
         if isinstance(node, ast.Import):
-            found |= {alias.name for alias in node.names}
+            modules |= {alias.name for alias in node.names}
         elif isinstance(node, ast.ImportFrom):
-            found.add(node.module or "")
-    return found
+            modules.add(node.module or "")
+    return modules
 
 
 def test_only_the_pure_parts_of_the_standard_library_are_imported() -> None:

@@ -1,4 +1,4 @@
-"""The contract with the driver: what may leave when, in which order, once."""
+"""The contract with the driver: which work is handed out when, in which order, and only once."""
 
 from typing import Any
 

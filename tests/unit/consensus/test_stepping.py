@@ -1,4 +1,4 @@
-"""Every class of message has its place in the table of what messages set off."""
+"""Every message class has a handler."""
 
 from typing import get_args
 

@@ -27,8 +27,8 @@ def test_every_field_is_covered() -> None:
     base = (GENESIS, Index(1), Term(1), EntryKind.BLOCK, b"x")
     others = (bytes(32), Index(2), Term(2), EntryKind.CONFIGURATION, b"y")
     hashes = {entry_hash(*base)}
-    for place, other in enumerate(others):
-        changed = (*base[:place], other, *base[place + 1 :])
+    for position, other in enumerate(others):
+        changed = (*base[:position], other, *base[position + 1 :])
         hashes.add(entry_hash(*changed))  # type: ignore[arg-type]
     assert len(hashes) == len(others) + 1
 

@@ -159,7 +159,7 @@ class World:
         return endorse_witness(self.consortium, self.chain_id, by, node_id, key, successor_id)
 
     def everybody_votes(self) -> None:
-        """The configuration that records every node's vote, as the governor brings it about."""
+        """The configuration that records every node's vote, as the reconfigurer brings it about."""
         self.order(Configuration(tuple(sorted(agreed_nodes(self.consortium)))))
 
     def order(self, configuration: Configuration) -> None:

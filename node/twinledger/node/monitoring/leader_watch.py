@@ -177,7 +177,7 @@ class LeaderWatch:
         ]
         if callers and leadership:
             warnings.append(f"Call for another leader than {leadership[1]}: {', '.join(callers)}.")
-        for node, ticks in self.replica.defiance.defied.items():
+        for node, ticks in self.replica.bans.banned.items():
             left_s = ticks * self.replica.tick_s
             warnings.append(
                 f"A majority called for another leader than {node}: while others lead, this node"
@@ -200,7 +200,7 @@ class LeaderWatch:
         Otherwise a leader that sends heartbeats to only a few nodes could block every election:
         those few are no majority, and the others have no leader to call against.
         """
-        if self.replica.leadership is not None or not self.replica.defiance.leaderless:
+        if self.replica.leadership is not None or not self.replica.bans.leaderless:
             return
         peers = self.replica.transport.peers
         for caller, (term, leader) in self.calls.standing(now_s).items():
@@ -220,7 +220,7 @@ class LeaderWatch:
             logger.warning("the leader is followed no more", extra={"callers": sorted(callers)})
             _, leader = leadership
             self.alarm.begin_anew(leader)
-            self.replica.defy(NodeId(leader))
+            self.replica.ban(NodeId(leader))
 
     def _is_calling(self, now_s: float) -> bool:
         leadership = self._leader_elsewhere()

@@ -101,8 +101,8 @@ class OrderAlarm:
         if leadership != self._leaderships[-1][0]:
             self._leaderships.append((leadership, now_s))
             self.standing = None
-        waits = {} if oldest is None else self._waits(now_s, oldest.came_s)
-        within_s = self.within_s + (oldest.behind_s * nodes if oldest else 0.0)
+        waits = {} if oldest is None else self._waits(now_s, oldest.arrived_s)
+        within_s = self.within_s + (oldest.backlog_s * nodes if oldest else 0.0)
         if oldest is None or sum(wait.waited_s for wait in waits.values()) < within_s:
             self.standing, self.shared = None, ""
             return False
@@ -129,7 +129,7 @@ class OrderAlarm:
         self.standing = None
 
     def _waits(self, now_s: float, arrived_s: float) -> dict[str, Wait]:
-        """Returns how long a transaction that arrived at `came_s` waited under each leader."""
+        """Returns how long a transaction that arrived at `arrived_s` waited under each leader."""
         waits = dict[str, Wait]()
         for leader, waited_s in self._spans(now_s, arrived_s):
             previous = waits.get(leader, Wait())

@@ -22,12 +22,12 @@ from twinledger.consensus import (
 
 _FIRST_TICKS: Final = 3_000
 """The length of a first ban: a minute, at 20 ms a tick."""
-_DOUBLED: Final = 4
+_MAX_DOUBLINGS: Final = 4
 """Each further ban of a node is twice as long, up to this many doublings."""
 _LEADERLESS_TICKS: Final = 60
 """Four election timeouts: by then another leader is elected, or a banned node is needed."""
 
-_OF_LEADERS: Final = (
+_LEADERSHIP_MESSAGES: Final = (
     Append,
     Heartbeat,
     PreVoteRequest,
@@ -39,10 +39,10 @@ _OF_LEADERS: Final = (
 
 
 @dataclass(slots=True)
-class Defiance:
+class LeaderBans:
     """The banned nodes. Time is counted in ticks."""
 
-    _left: Counter[NodeId] = field(default_factory=Counter)
+    _times_banned: Counter[NodeId] = field(default_factory=Counter)
     """How often each node was banned."""
     _ticks: dict[NodeId, int] = field(default_factory=dict)
     """The remaining ticks of each ban."""
@@ -50,20 +50,22 @@ class Defiance:
 
     def begin(self, leader: NodeId) -> None:
         """Bans a node, for longer each time."""
-        self._ticks[leader] = _FIRST_TICKS << min(self._left[leader], _DOUBLED)
-        self._left[leader] += 1
+        self._ticks[leader] = _FIRST_TICKS << min(self._times_banned[leader], _MAX_DOUBLINGS)
+        self._times_banned[leader] += 1
         self._leaderless = 0
 
     def refuses(self, message: Message) -> bool:
         """Returns whether a message must be dropped because its sender is banned."""
-        return message.sender in self._ticks and isinstance(message, _OF_LEADERS)
+        return message.sender in self._ticks and isinstance(message, _LEADERSHIP_MESSAGES)
 
     def tick(self, leader: NodeId | None) -> None:
         """Advances time by one tick. `leader` is None while no leader is known."""
         self._leaderless = 0 if leader else self._leaderless + 1
         if self.leaderless:
             self._ticks.clear()
-        self._ticks = {node: left - 1 for node, left in self._ticks.items() if left > 1}
+        self._ticks = {
+            node: remaining - 1 for node, remaining in self._ticks.items() if remaining > 1
+        }
 
     @property
     def leaderless(self) -> bool:
@@ -71,6 +73,6 @@ class Defiance:
         return self._leaderless >= _LEADERLESS_TICKS
 
     @property
-    def defied(self) -> dict[NodeId, int]:
+    def banned(self) -> dict[NodeId, int]:
         """The currently banned nodes, with the remaining ticks of their bans."""
         return self._ticks

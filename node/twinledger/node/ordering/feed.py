@@ -27,15 +27,17 @@ class Feed(Generic[Outcome]):
     _waiters: dict[TransactionId, list[Callable[[Outcome], None]]] = field(default_factory=dict)
     _closed: bool = False
 
-    def subscribe(self, transaction_id: TransactionId, told: Callable[[Outcome], None]) -> None:
+    def subscribe(self, transaction_id: TransactionId, callback: Callable[[Outcome], None]) -> None:
         """Registers `callback` to be called once, when the transaction is settled."""
-        self._waiters.setdefault(transaction_id, []).append(told)
+        self._waiters.setdefault(transaction_id, []).append(callback)
 
-    def unsubscribe(self, transaction_id: TransactionId, told: Callable[[Outcome], None]) -> None:
+    def unsubscribe(
+        self, transaction_id: TransactionId, callback: Callable[[Outcome], None]
+    ) -> None:
         """Removes a subscription, for example because the client went away."""
         waiting = self._waiters.get(transaction_id, [])
-        if told in waiting:
-            waiting.remove(told)
+        if callback in waiting:
+            waiting.remove(callback)
             if not waiting:
                 del self._waiters[transaction_id]
 
@@ -50,8 +52,8 @@ class Feed(Generic[Outcome]):
 
     def settle(self, transaction_id: TransactionId, outcome: Outcome) -> None:
         """Passes the outcome to everyone who waits for this transaction."""
-        for told in self._waiters.pop(transaction_id, ()):
-            told(outcome)
+        for callback in self._waiters.pop(transaction_id, ()):
+            callback(outcome)
 
     def advance(self, height: int) -> None:
         """Wakes everyone who waits for this height or a lower one to be executed."""
@@ -64,18 +66,18 @@ class Feed(Generic[Outcome]):
             return
         self.certified_height = height
         for waited in [each for each in self._certifiable if each <= height]:
-            for told in self._certifiable.pop(waited):
-                told()
+            for callback in self._certifiable.pop(waited):
+                callback()
 
-    def when_certified(self, height: int, told: Callable[[], None]) -> None:
+    def when_certified(self, height: int, callback: Callable[[], None]) -> None:
         """Registers `callback` to be called once, when this uncertified height is certified."""
-        self._certifiable.setdefault(height, []).append(told)
+        self._certifiable.setdefault(height, []).append(callback)
 
-    def forget_certified(self, height: int, told: Callable[[], None]) -> None:
+    def forget_certified(self, height: int, callback: Callable[[], None]) -> None:
         """Removes a callback of `when_certified`, for example because the client went away."""
         waiting = self._certifiable.get(height, [])
-        if told in waiting:
-            waiting.remove(told)
+        if callback in waiting:
+            waiting.remove(callback)
             if not waiting:
                 del self._certifiable[height]
 

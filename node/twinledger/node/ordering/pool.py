@@ -47,9 +47,9 @@ class Pending:
     account: Account
     part: int
     """The part of the pool that it uses."""
-    came_s: float
+    arrived_s: float
     """When it arrived here, in monotonic seconds."""
-    behind_s: float = 0.0
+    backlog_s: float = 0.0
     """The time that a leader may take for the transactions that were pending when it arrived."""
     refusal: tuple[str, str] | None = None
     """The last leader that refused it, and the error code."""
@@ -124,7 +124,7 @@ class Pool:
                 retry_after_us=RETRY_AFTER_FULL_US,
             )
         self._next.get(account.party, {}).pop(account.through, None)
-        behind_s = _ORDERED_S * self._used[()] / _WHOLE
+        backlog_s = _ORDERED_S * self._used[()] / _WHOLE
         pending = Pending(
             transaction_id,
             raw,
@@ -133,7 +133,7 @@ class Pool:
             account,
             part,
             self.now_s(),
-            behind_s,
+            backlog_s,
             number=next(self._numbers),
         )
         self._pending[transaction_id] = pending
@@ -154,7 +154,7 @@ class Pool:
             heapq.heapify(self._by_expiry)
 
     def follow(self, leadership: tuple[int, str] | None) -> None:
-        """Records the current leadership. After a change, all transactions are handed over again."""
+        """Records the current leadership. After a change, all transactions are queued again."""
         if leadership == self._leadership:
             return
         self._leadership = leadership
@@ -184,7 +184,7 @@ class Pool:
             taken.append(pending)
         return taken
 
-    def give_back(
+    def requeue(
         self, transaction_ids: Iterable[TransactionId], leadership: tuple[int, str] | None
     ) -> None:
         """Queues transactions again that did not reach the leader, or that it did not order.
@@ -234,7 +234,7 @@ class Pool:
         """Queues the transactions again for which a block had no room."""
         if raws:
             ids = {pending.raw: pending.id for pending in self._pending.values()}
-            self.give_back((ids[raw] for raw in raws if raw in ids), self._leadership)
+            self.requeue((ids[raw] for raw in raws if raw in ids), self._leadership)
 
     @property
     def waiting(self) -> bool:

@@ -147,7 +147,7 @@ class Proposer:
                 self.replica.propose(body)
             except (NotLeader, ProposalsFull, TransferInProgress):
                 # They stay in the pool: the next executed block or leadership wakes us again.
-                self.pool.give_back((p.id for p in pending), self.pool.leadership)
+                self.pool.requeue((p.id for p in pending), self.pool.leadership)
                 break
             work, height = sum(p.work for p in pending), self.replica.core.last_index
             self._in_flight.append(_Proposed(self.pool.leadership, height, work))
@@ -217,7 +217,7 @@ class Proposer:
             logger.warning(
                 "could not forward to the leader", extra={"leader": leader, "reason": error.detail}
             )
-            self.pool.give_back((p.id for p in pending), leadership)
+            self.pool.requeue((p.id for p in pending), leadership)
             self._forward_part = _FORWARD_LESS
             await asyncio.sleep(_RETRY_S)
             return

@@ -26,9 +26,9 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.node.ordering.replica import Replica
 from twinledger.storage.chain.store import ChainStore
 
-PATIENCE: Final = 50
+LEAVING_STEPS: Final = 50
 """How many steps of 0.2 s a leaving node stays if it may be needed to certify its removal."""
-PATIENCE_WITH_LEADER: Final = 2 * PATIENCE
+LEAVING_LEADER_STEPS: Final = 2 * LEAVING_STEPS
 """Steps after which a leaving leader should have handed over, having tried each successor."""
 
 logger = logging.getLogger(__name__)
@@ -71,7 +71,7 @@ class Judge:
 
 
 @dataclass(slots=True)
-class Governor:
+class Reconfigurer:
     """Takes the leader's steps towards the agreed set, one at a time.
 
     Attributes:
@@ -132,7 +132,7 @@ class Governor:
             self._overstayed = 0
             return
         self._overstayed += 1
-        if self._overstayed % PATIENCE_WITH_LEADER == 0:
+        if self._overstayed % LEAVING_LEADER_STEPS == 0:
             logger.warning("a node that left the ledger still leads", extra={"leader": leader})
             self.call_for_another()
 
@@ -151,7 +151,7 @@ class Governor:
     def _may_need(self, leaving: Collection[NodeId], height: int) -> bool:
         """Returns whether the leaving nodes may still be needed to certify this height."""
         self._waited += 1
-        return bool(leaving) and self.certified_height() < height and self._waited <= PATIENCE
+        return bool(leaving) and self.certified_height() < height and self._waited <= LEAVING_STEPS
 
     def _log_delay(self, reason: str) -> None:
         """Logs why a step is delayed, once per reason."""

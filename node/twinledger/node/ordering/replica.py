@@ -29,7 +29,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.node.clock import Clock
 from twinledger.node.open_files import when_files_open
 from twinledger.node.ordering.arrivals import Arrivals
-from twinledger.node.ordering.bans import Defiance
+from twinledger.node.ordering.bans import LeaderBans
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.peers.transport import Transport
 from twinledger.storage.folder.peer_memory import PeerMemory
@@ -90,7 +90,7 @@ class Replica:
     _persist_waits: asyncio.Event = field(default_factory=asyncio.Event)
     _leadership: tuple[int, NodeId | None, bool] = (0, None, False)
     _halted: bool = False
-    defiance: Defiance = field(default_factory=Defiance)
+    bans: LeaderBans = field(default_factory=LeaderBans)
     _fault: asyncio.Future[None] = field(default_factory=asyncio.Future)
 
     async def run(self) -> None:
@@ -120,7 +120,7 @@ class Replica:
 
     def step(self, message: Message) -> None:
         """Passes a peer's message to the core."""
-        if self._halted or self.defiance.refuses(message):
+        if self._halted or self.bans.refuses(message):
             return
         if isinstance(message, Append):
             message = self._withhold_future(message)
@@ -175,7 +175,7 @@ class Replica:
             and (among is None or node in among)
             and peers[node].connected
             and self.core.configuration.is_voter(node)
-            and node not in self.defiance.defied
+            and node not in self.bans.banned
         }
         return max(matches, key=lambda node: matches[node], default=None)
 
@@ -230,17 +230,17 @@ class Replica:
         """Notifies the core that messages to a peer were lost."""
         self._guarded(lambda: self.core.unreachable(peer))
 
-    def hung_up(self, peer: NodeId) -> None:
+    def disconnected(self, peer: NodeId) -> None:
         """Notifies the core that the last stream on which a peer sends to us is gone."""
         self._guarded(lambda: self.core.disconnected(peer))
 
-    def defy(self, leader: NodeId) -> None:
+    def ban(self, leader: NodeId) -> None:
         """Bans the leader: this node neither follows nor elects it for a while.
 
         To the core this is a network cut between the two, which is safe whoever is right.
         """
-        self.defiance.begin(leader)
-        self.hung_up(leader)
+        self.bans.begin(leader)
+        self.disconnected(leader)
 
     def note_acknowledged(self, memory: PeerMemory) -> None:
         """Records, as leader, how much of the committed log each peer has acknowledged."""
@@ -288,7 +288,7 @@ class Replica:
             # as silence of the leader many times over.
             await asyncio.sleep(self.tick_s)
             if not self._halted:
-                self.defiance.tick(self.core.leader)
+                self.bans.tick(self.core.leader)
                 self.core.tick()
                 self.advance()
 

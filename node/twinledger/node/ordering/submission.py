@@ -72,7 +72,7 @@ class Waiting:
 
 
 Outcome = Settled | Expired | LedgerError
-Standing = Settled | Expired | Waiting
+SubmissionStatus = Settled | Expired | Waiting
 
 
 @dataclass(slots=True, kw_only=True)
@@ -103,21 +103,21 @@ class Submission:
 
     async def submit(
         self, raws: Sequence[bytes], caller: Account
-    ) -> list[tuple[TransactionId, Standing | Location | LedgerError]]:
+    ) -> list[tuple[TransactionId, SubmissionStatus | Location | LedgerError]]:
         """Admits transactions, and returns the status of each or the reason for its refusal.
 
         To learn the outcome of one that is Waiting, the caller must subscribe to the feed before it
         yields to the event loop. Bytes that do not parse get an empty id.
         """
-        standings = [self._submit_one(prepared) for prepared in await self._prepared(raws, caller)]
+        statuses = [self._submit_one(prepared) for prepared in await self._prepared(raws, caller)]
         # A parsed transaction may take fifty times its size, so keep only the pending ones.
         self.preparation.forget(
             raw
-            for raw, (_, standing) in zip(raws, standings, strict=True)
-            if not isinstance(standing, Waiting)
+            for raw, (_, status) in zip(raws, statuses, strict=True)
+            if not isinstance(status, Waiting)
         )
         self.proposer.wake()
-        return standings
+        return statuses
 
     async def take_forwarded(
         self, raws: Sequence[bytes], follower: NodeId
@@ -142,7 +142,7 @@ class Submission:
         async for position, item in in_pieces(enumerate(prepared)):
             try:
                 transaction = _parsed(item)
-                if self.standing(transaction.id) is None:
+                if self.status(transaction.id) is None:
                     self._add(transaction, self._check(transaction), follower)
             except LedgerError as error:
                 refusals.append((position, error.with_traceback(None)))
@@ -154,7 +154,7 @@ class Submission:
         pending = prepared.transaction and self.pool.get(prepared.transaction.id)
         return pending is not None and pending.raw != prepared.raw
 
-    def standing(self, transaction_id: TransactionId) -> Standing | Location | None:
+    def status(self, transaction_id: TransactionId) -> SubmissionStatus | Location | None:
         """Returns a transaction's status; None if this node does not know it. For any thread.
 
         For a transaction in a block it returns the location. `settled` reads the outcome, off the
@@ -210,7 +210,7 @@ class Submission:
         if waiting is None:
             return
         if waiting.raw != raw:
-            self.pool.give_back([waiting.id], self.pool.leadership)
+            self.pool.requeue([waiting.id], self.pool.leadership)
         else:
             self._give_up(waiting, f"block {height} holds it, but it did not count: {refusal.code}")
 
@@ -238,16 +238,16 @@ class Submission:
 
     def _submit_one(
         self, prepared: Prepared
-    ) -> tuple[TransactionId, Standing | Location | LedgerError]:
+    ) -> tuple[TransactionId, SubmissionStatus | Location | LedgerError]:
         try:
             transaction = _parsed(prepared)
-            standing = self.standing(transaction.id)
-            if standing is None:
-                standing = self._admit(transaction)
+            status = self.status(transaction.id)
+            if status is None:
+                status = self._admit(transaction)
         except LedgerError as error:
             transaction_id = prepared.transaction.id if prepared.transaction else TransactionId(b"")
             return transaction_id, error.with_traceback(None)
-        return transaction.id, standing
+        return transaction.id, status
 
     def _admit(self, transaction: Transaction) -> Waiting | Expired:
         """Admits a transaction that is in no block, unless it has expired by block time.

@@ -240,7 +240,7 @@ def _bound(field: FieldDescriptor) -> Bound | None:
     numbers = field.type in _SIZES and _SIZES[field.type] is int and not field.is_repeated
     invariant(
         numbers or not (field.type in _SIZES or field.is_repeated),
-        f"{name} is not in peer_bounds.py: say what it may hold",
+        f"{name} is not in peers/bounds.py: say what it may hold",
     )
     return _NUMBER if numbers else None
 

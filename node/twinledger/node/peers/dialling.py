@@ -11,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class Endpoint:
     """One combination to dial a peer with. Certificate and credential are None without TLS."""
 
     address: str
@@ -42,37 +42,39 @@ class Dialling:
     own: tuple[Credential, ...] = ()
 
     @property
-    def ways(self) -> list[Way]:
+    def endpoints(self) -> list[Endpoint]:
         """The endpoints in the order in which they are tried, the newest certificates first."""
         if self.certificates is None:
-            return [Way(self.address)]
+            return [Endpoint(self.address)]
         pairs = [
             (certificate, own) for own in self.own for certificate in reversed(self.certificates)
         ]
-        return [Way(self.address, certificate, own) for certificate, own in pairs]
+        return [Endpoint(self.address, certificate, own) for certificate, own in pairs]
 
-    def way(self, number: int) -> Way:
-        """Returns the endpoint for an attempt. While certificates change, attempts cycle through all.
+    def endpoint(self, number: int) -> Endpoint:
+        """Returns an attempt's endpoint. While certificates change, attempts cycle through all.
 
         Raises:
             LedgerError: BAD_CERTIFICATE if the record has no certificate.
         """
-        ways = self.ways
-        if not ways:
+        endpoints = self.endpoints
+        if not endpoints:
             raise LedgerError(Code.BAD_CERTIFICATE, f"there is none for {self.address}")
-        return ways[number % len(ways)]
+        return endpoints[number % len(endpoints)]
 
-    def leads_to(self, way: Way | None) -> bool:
+    def leads_to(self, endpoint: Endpoint | None) -> bool:
         """Returns whether an endpoint still has a current address and certificate of the peer.
 
         Our own credential is ignored. A peer that no longer accepts it disconnects by itself; if
         this node disconnected first, the peer would think that it is gone.
         """
-        return way is not None and (way.address, way.certificate) in {
-            (other.address, other.certificate) for other in self.ways
+        return endpoint is not None and (endpoint.address, endpoint.certificate) in {
+            (other.address, other.certificate) for other in self.endpoints
         }
 
-    async def mistake(self, describe_certificate: Callable[[bytes], str]) -> LedgerError | None:
+    async def diagnose_tls(
+        self, describe_certificate: Callable[[bytes], str]
+    ) -> LedgerError | None:
         """Returns the reason why TLS to this peer fails; None if it works or nobody answers."""
         own = self.own[0] if self.own else None
         return await diagnose(self.address, self.certificates, describe_certificate, own)

@@ -108,7 +108,7 @@ class NodeRecords:
         self._refresh()
 
     def check(self, node_id: NodeId, certificate: bytes | None) -> None:
-        """Checks that a caller is another node, has a certificate of its record, and is not shut out.
+        """Checks that a caller is another node, has a recorded certificate and is not shut out.
 
         Raises:
             LedgerError: PEER_UNKNOWN, PEER_CERTIFICATE, SHUT_OUT.
@@ -117,12 +117,12 @@ class NodeRecords:
         if record is None or node_id == self.own_id:
             raise LedgerError(Code.PEER_UNKNOWN, node_id[:64])
         if not self.insecure and certificate not in [each.der for each in record.certificates]:
-            presented = "none" if certificate is None else self.whose(certificate)
+            presented = "none" if certificate is None else self.describe_certificate(certificate)
             raise LedgerError(Code.PEER_CERTIFICATE, f"{node_id} shows {presented}")
         if node_id in self.shut_out:
             raise LedgerError(Code.SHUT_OUT, f"{self.own_id} neither hears nor calls {node_id}")
 
-    def whose(self, certificate: bytes) -> str:
+    def describe_certificate(self, certificate: bytes) -> str:
         """Returns a description of a certificate and its owner, for messages."""
         short = fingerprint(certificate)[:16]
         for node in self.nodes.values():
@@ -140,7 +140,7 @@ class NodeRecords:
                     self._flooding |= {node.node_id}
                     self._notify()
                 return node.node_id
-        return self.whose(certificate)
+        return self.describe_certificate(certificate)
 
     def roots(self) -> bytes:
         """Returns the certificates that the listener trusts: those of all other nodes, as PEM.
@@ -152,7 +152,7 @@ class NodeRecords:
         trusted = [node for node in self._others if node.node_id not in refused]
         return to_pem(*(der for node in trusted for der in usable_certificates(node)))
 
-    def shown(self, held: Sequence[Credential]) -> list[Credential]:
+    def presentable(self, held: Sequence[Credential]) -> list[Credential]:
         """Returns the held credentials that are in this node's record, newest first.
 
         If none is, returns all of them, so that a peer can say why it refuses them.
@@ -162,9 +162,9 @@ class NodeRecords:
         recorded.sort(key=lambda each: order.index(each.certificate), reverse=True)
         return recorded or list(held)
 
-    def shown_to_peers(self, held: Sequence[Credential]) -> list[Credential]:
-        """Returns `presentable`, then the other held credentials: a peer may have a newer record."""
-        recorded = self.shown(held)
+    def presentable_to_peers(self, held: Sequence[Credential]) -> list[Credential]:
+        """Returns `presentable`, then the other credentials: a peer may have a newer record."""
+        recorded = self.presentable(held)
         return [*recorded, *(each for each in held if each not in recorded)]
 
     def _refresh(self) -> None:

@@ -25,7 +25,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.clock import SIGNAL_S, Clock
 from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX, read_answer
-from twinledger.node.peers.dialling import Dialling, Way
+from twinledger.node.peers.dialling import Dialling, Endpoint
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
 from twinledger.v1.peer_service_pb2 import (
     DESCRIPTOR,
@@ -132,7 +132,7 @@ class Peer:
     _filled: asyncio.Event = field(default_factory=asyncio.Event)
     _redial: asyncio.Event = field(default_factory=asyncio.Event)
     _channel: grpc.aio.Channel | None = None
-    _way: Way | None = None
+    _endpoint: Endpoint | None = None
     _streams: int = 0
     """A counter that rises when a stream begins and when it ends."""
     _until_redialled: asyncio.Timeout | None = None
@@ -178,16 +178,16 @@ class Peer:
             self._leadership_call = call
             self._filled.set()
 
-    def tell_time(self) -> None:
+    def send_clock_signal(self) -> None:
         """Queues a clock signal, which is created at the moment it is sent."""
         if self.connected:
             self._clock_signal_due = True
             self._filled.set()
 
-    def hear_time(self, signal: ClockSignal) -> None:
+    def receive_clock_signal(self, signal: ClockSignal) -> None:
         """Accepts the peer's clock signal; ignored while our stream to it is down."""
         if self.connected and self.clock.received(self.node_id, signal):
-            self.tell_time()
+            self.send_clock_signal()
 
     async def ask(self, request: google.protobuf.message.Message, kind: type[Answer]) -> Answer:
         """Makes the call that takes this type of request, and returns the response.
@@ -294,15 +294,15 @@ class Peer:
     def redial(self, dialling: Dialling) -> None:
         """Switches to `dialling`, and closes a stream to an outdated endpoint at once."""
         self.dialling = dialling
-        if self._until_redialled is not None and not dialling.leads_to(self._way):
+        if self._until_redialled is not None and not dialling.leads_to(self._endpoint):
             self._until_redialled.reschedule(asyncio.get_running_loop().time())
 
     async def _dial(self, number: int) -> bool:
         """Runs one stream until it ends, and returns whether it was up."""
         try:
             async with asyncio.timeout(None) as self._until_redialled:
-                self._way = self.dialling.way(number)
-                async with self._way.open() as channel:
+                self._endpoint = self.dialling.endpoint(number)
+                async with self._endpoint.open() as channel:
                     self._channel = channel
                     try:
                         # gRPC would take the greeting before there is a connection. It would then
@@ -375,7 +375,7 @@ class Peer:
         self.callbacks.check_greeting(self.node_id, hello)
         self.connected, self._logged_unreachable, self.trouble = True, False, ""
         logger.info("stream to peer is up", extra={"peer": self.node_id})
-        self.tell_time()
+        self.send_clock_signal()
         self.callbacks.greeted(self.node_id)
 
     def _failed(self, error: grpc.aio.AioRpcError | LedgerError) -> None:
@@ -401,7 +401,7 @@ class Peer:
 
     async def _diagnose(self) -> None:
         """Finds out whether TLS is the cause: gRPC reports only a lost connection."""
-        tls_error = await self.dialling.tls_error(self.callbacks.describe_certificate)
+        tls_error = await self.dialling.diagnose_tls(self.callbacks.describe_certificate)
         if self.connected:
             return
         trouble = f"{self.node_id}: {tls_error.message}" if tls_error else ""
@@ -509,7 +509,7 @@ class Transport:
                 self._start(peer)
             while True:
                 for peer in self.peers.values():
-                    peer.tell_time()
+                    peer.send_clock_signal()
                 await asyncio.sleep(SIGNAL_S)
 
     def _add(self, node_id: NodeId, dialling: Dialling) -> None:

@@ -37,7 +37,7 @@ class NodeSignatures:
 
     def sign(self, statement: bytes) -> bytes:
         """Returns this node's signature."""
-        return sign_with(self.records.shown(self.held())[-1], self.chain_id, statement)
+        return sign_with(self.records.presentable(self.held())[-1], self.chain_id, statement)
 
     def verify(self, node: NodeId, statement: bytes, signature: bytes) -> bool:
         """Returns whether a node signed this with a key of its record.
@@ -49,7 +49,7 @@ class NodeSignatures:
         record = self.records.nodes.get(node)
         certificates = {each.der for each in record.certificates} if record else set()
         if record and node == self.records.own_id:
-            certificates |= {each.certificate for each in self.records.shown(self.held())}
+            certificates |= {each.certificate for each in self.records.presentable(self.held())}
         signed = _DOMAIN + self.chain_id + statement
         return any(_verifies(each, signature, signed) for each in certificates)
 

@@ -17,7 +17,7 @@ from twinledger.node.calls.readers import Readers, serialized
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.reads import ReadHeights
-from twinledger.node.ordering.submission import Outcome, Standing, Submission, settled
+from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
 from twinledger.node.ordering.turns import Account, in_pieces
 from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.services.proving import Proving
@@ -133,7 +133,7 @@ class LedgerService:
         if len(request.transaction_id) != TRANSACTION_ID_BYTES:
             raise LedgerError(Code.BAD_REQUEST, "a transaction id has 32 bytes")
         transaction_id = TransactionId(request.transaction_id)
-        known = self.submission.standing(transaction_id)
+        known = self.submission.status(transaction_id)
         standing = settled(self.chain, [known])[0] if isinstance(known, Location) else known
         if caller.record.role not in READ_ALL and not self._signed(transaction_id, caller):
             standing = None  # its receipt names twins that the caller may not be allowed to see
@@ -224,7 +224,7 @@ class LedgerService:
         return block_message(self.chain.block(height))
 
     def _result(
-        self, sequence: int, transaction_id: TransactionId, outcome: Standing | LedgerError
+        self, sequence: int, transaction_id: TransactionId, outcome: SubmissionStatus | LedgerError
     ) -> pb.SubmitResult:
         """The outcome of one of several submissions."""
         if isinstance(outcome, LedgerError):
@@ -232,7 +232,7 @@ class LedgerService:
         return pb.SubmitResult(sequence=sequence, status=self._status(transaction_id, outcome))
 
     def _status(
-        self, transaction_id: TransactionId, standing: Standing | None
+        self, transaction_id: TransactionId, standing: SubmissionStatus | None
     ) -> pb.TransactionStatus:
         return status_message(transaction_id, standing, self.feed.certified_height)
 

@@ -11,7 +11,13 @@ from typing import Self
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.feed import Feed
-from twinledger.node.ordering.submission import Outcome, Settled, Standing, Submission, Waiting
+from twinledger.node.ordering.submission import (
+    Outcome,
+    Settled,
+    Submission,
+    SubmissionStatus,
+    Waiting,
+)
 from twinledger.node.ordering.turns import PIECE, Account
 from twinledger.storage.chain.records import Location
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -19,7 +25,7 @@ from twinledger.v1 import ledger_service_pb2 as pb
 Settle = Callable[[Sequence[Location]], Awaitable[Sequence[Settled]]]
 """Reads what became of transactions from their blocks."""
 
-Known = tuple[int, TransactionId, Standing | LedgerError]
+Known = tuple[int, TransactionId, SubmissionStatus | LedgerError]
 """Sequence number, id (empty when the bytes did not parse), and what is known."""
 
 

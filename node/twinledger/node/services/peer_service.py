@@ -390,7 +390,7 @@ class PeerService:
         Whoever dials anew may be greeted before its old stream is found to be broken.
         """
         if sender is not None and all(stream.sender != sender for stream in self._streams):
-            self.replica.hung_up(sender)
+            self.replica.disconnected(sender)
 
     async def _take_request(self, sender: NodeId, request: pb.ExchangeRequest) -> None:
         match request.WhichOneof("content"):
@@ -399,7 +399,7 @@ class PeerService:
             case "leadership_call":
                 self.called(sender, request.leadership_call)
             case "clock_signal":
-                self.replica.transport.peers[sender].hear_time(request.clock_signal)
+                self.replica.transport.peers[sender].receive_clock_signal(request.clock_signal)
             case _:
                 batch = request.consensus.messages
                 for message in await self._read(batch, request.ByteSize()):

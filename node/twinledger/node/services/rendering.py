@@ -10,7 +10,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
-from twinledger.node.ordering.submission import Expired, Settled, Standing, Waiting
+from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.records import Origin, Property, Relationship, Twin
 from twinledger.v1 import (
@@ -39,7 +39,7 @@ def error_message(error: LedgerError) -> ledger_service_pb2.Error:
 
 
 def status_message(
-    transaction_id: TransactionId, standing: Standing | None, certified_height: int
+    transaction_id: TransactionId, standing: SubmissionStatus | None, certified_height: int
 ) -> ledger_service_pb2.TransactionStatus:
     """Render where a transaction stands; None when this node does not know it."""
     status = ledger_service_pb2.TransactionStatus(transaction_id=transaction_id)

@@ -27,8 +27,8 @@ SECOND_US = 1_000_000
 A, B, C, D = map(NodeId, "abcd")
 
 
-def waiting(came_s: float) -> Pending:
-    return Pending(TransactionId(bytes(32)), b"", 1 << 60, 0, Account("", ""), 0, came_s)
+def waiting(arrived_s: float) -> Pending:
+    return Pending(TransactionId(bytes(32)), b"", 1 << 60, 0, Account("", ""), 0, arrived_s)
 
 
 def test_a_transaction_that_waits_longer_than_the_bound_raises_one_alarm_that_names_the_leader():
@@ -125,7 +125,7 @@ def test_a_node_that_stays_behind_looks_for_each_transaction_anew():
 
 
 def test_a_leader_has_longer_for_what_came_to_a_pool_that_others_had_filled():
-    alarm, behind = OrderAlarm(WITHIN_S), replace(waiting(0), behind_s=2.5)
+    alarm, behind = OrderAlarm(WITHIN_S), replace(waiting(0), backlog_s=2.5)
     alarm.look(0, LED, behind, nodes=4)
     assert not alarm.look(19, LED, behind, nodes=4)
     assert alarm.look(20, LED, behind, nodes=4)
@@ -193,9 +193,9 @@ def test_who_is_alarmed_alone_goes_on_following() -> None:
     told(story)
 
 
-def executed(node: Led, height: int, came_s: float, time_s: float, *transactions: bytes) -> Any:
+def executed(node: Led, height: int, arrived_s: float, time_s: float, *transactions: bytes) -> Any:
     """A block of the first term, as it comes from execution."""
-    node.replica.arrivals.note(height, int(came_s * SECOND_US))
+    node.replica.arrivals.note(height, int(arrived_s * SECOND_US))
     header = SimpleNamespace(height=height, term=1, time_us=int(time_s * SECOND_US))
     return SimpleNamespace(header=header, transactions=transactions)
 
@@ -204,9 +204,9 @@ def test_who_sees_the_leader_hold_back_block_time_calls_for_another() -> None:
     def story(node: Led, watching: LeaderWatch, _: list[float]) -> None:
         node.connect()
         node.take_block(b"one")
-        for height, came_s in ((1, 1_000), (2, 1_010)):
+        for height, arrived_s in ((1, 1_000), (2, 1_010)):
             assert ME not in watching.callers()
-            watching.executed(executed(node, height, came_s, came_s - 60, b"one"))
+            watching.executed(executed(node, height, arrived_s, arrived_s - 60, b"one"))
         assert watching.callers() == {ME}
         assert "before leads and dates its blocks 60 s back" in watching.warnings()[0]
         watching.executed(executed(node, 3, 1_011, 1_011, b"one"))
@@ -236,8 +236,8 @@ def test_who_withholds_the_leaders_blocks_says_so_and_not_that_it_orders_nothing
 def test_a_block_without_transactions_has_its_parents_time_and_says_nothing() -> None:
     def story(node: Led, watching: LeaderWatch, _: list[float]) -> None:
         node.take_block(b"one")
-        for height, came_s in ((1, 1_000), (2, 1_010)):
-            watching.executed(executed(node, height, came_s, 0))
+        for height, arrived_s in ((1, 1_000), (2, 1_010)):
+            watching.executed(executed(node, height, arrived_s, 0))
         assert watching.warnings() == []
 
     told(story)
@@ -255,7 +255,7 @@ def test_who_calls_with_a_majority_hears_the_leader_no_more_for_a_while_and_then
         node.follow(term=1)
         assert node.core.leader is None
         for _ in range(60):
-            node.replica.defiance.tick(node.core.leader)
+            node.replica.bans.tick(node.core.leader)
         node.follow(term=1)
         assert node.core.leader == BEFORE
 
@@ -275,7 +275,7 @@ def test_a_leader_that_a_majority_left_is_not_accused_at_once_when_it_comes_back
         assert node.core.leader is None
         assert "does not let it lead for another" in watching.warnings()[-1]
         for _ in range(60):
-            node.replica.defiance.tick(None)
+            node.replica.bans.tick(None)
         node.follow(term=1)
         for now[0] in (20.0, 29.0):
             watching.look()
@@ -304,7 +304,7 @@ def test_who_hears_no_leader_for_long_calls_along_with_those_whom_one_leads() ->
         for _ in range(60):
             watching.look()
             assert peer._leadership_call is None
-            node.replica.defiance.tick(None)
+            node.replica.bans.tick(None)
         watching.look()
         assert peer._leadership_call == call
 

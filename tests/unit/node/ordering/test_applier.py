@@ -1,4 +1,4 @@
-"""The thread that executes blocks logs loudly what this program did not foresee."""
+"""The thread that executes blocks logs unexpected errors."""
 
 import logging
 from concurrent.futures import ThreadPoolExecutor

@@ -1,4 +1,4 @@
-"""It is known when entries came, however many a leader leaves uncommitted."""
+"""The arrival times of entries are known, however many a leader leaves uncommitted."""
 
 from twinledger.node.ordering.arrivals import Arrivals
 

@@ -1,4 +1,4 @@
-"""The feed tells everyone who waits, once, and lets them go when the node stops."""
+"""The feed notifies every waiting caller once, and releases them when the node stops."""
 
 import asyncio
 from functools import partial
@@ -76,9 +76,9 @@ def test_who_waits_for_a_certificate_is_told_once_when_its_height_is_certified()
 
 def test_who_no_longer_waits_for_a_certificate_is_not_told_and_not_kept():
     feed, heard = Feed[str](9), list[str]()
-    told = partial(heard.append, "told")
-    feed.when_certified(3, told)
-    feed.forget_certified(3, told)
+    callback = partial(heard.append, "told")
+    feed.when_certified(3, callback)
+    feed.forget_certified(3, callback)
     feed.certify(3)
     assert heard == []
     assert not feed._certifiable

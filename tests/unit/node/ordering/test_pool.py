@@ -148,7 +148,7 @@ def test_whoever_brings_transactions_through_many_nodes_has_no_more_of_the_block
 def test_what_was_taken_waits_no_more_until_it_is_given_back():
     pool = pool_of(4)
     pool.take(3, 1_000, WORK_MAX)
-    pool.give_back([identity(1), identity(2)], pool.leadership)
+    pool.requeue([identity(1), identity(2)], pool.leadership)
     assert taken(pool) == [1, 2, 3]
     assert not pool.waiting
 
@@ -267,4 +267,4 @@ def test_a_leader_may_take_longer_for_what_comes_to_a_fuller_pool():
     first, last = pool.get(identity(0)), pool.get(identity(200))
     assert first is not None
     assert last is not None
-    assert (first.behind_s, round(last.behind_s)) == (0, 4)
+    assert (first.backlog_s, round(last.backlog_s)) == (0, 4)

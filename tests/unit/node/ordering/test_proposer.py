@@ -15,7 +15,7 @@ from twinledger.v1.ledger_service_pb2 import Error
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
 
 
-def told(story: Callable[[Led], None]) -> None:
+def run_story(story: Callable[[Led], None]) -> None:
     async def run() -> None:
         story(Led())
 
@@ -33,7 +33,7 @@ def test_a_new_leader_proposes_nothing_before_it_has_executed_its_own_no_op():
         assert node.core.last_index == no_op
         assert node.pool.waiting
 
-    told(story)
+    run_story(story)
 
 
 def test_what_an_earlier_leader_ordered_is_not_proposed_again():
@@ -49,7 +49,7 @@ def test_what_an_earlier_leader_ordered_is_not_proposed_again():
         last = node.replica._persists[-1].entries[-1]
         assert BlockBody.decode(last.payload).transactions == (b"waits",)
 
-    told(story)
+    run_story(story)
 
 
 def test_a_leader_whose_clock_is_wrong_leaves_nothing_in_its_log_that_others_withhold_for_long():
@@ -64,7 +64,7 @@ def test_a_leader_whose_clock_is_wrong_leaves_nothing_in_its_log_that_others_wit
         node.proposer.wake()
         assert node.core.last_index == node.feed.height + 1
 
-    told(story)
+    run_story(story)
 
 
 def test_nobody_waits_for_several_of_the_dearest_transactions():
@@ -78,7 +78,7 @@ def test_nobody_waits_for_several_of_the_dearest_transactions():
             assert node.core.last_index == node.feed.height + 1
             node.execute(node.core.last_index, each)
 
-    told(story)
+    run_story(story)
 
 
 def test_what_could_not_be_forwarded_in_time_is_not_proposed_twice_by_who_leads_by_then():

@@ -1,4 +1,4 @@
-"""Reads share questions, of which one is under way at a time."""
+"""Reads share ReadIndex requests, of which one is in flight at a time."""
 
 import asyncio
 from types import SimpleNamespace

@@ -8,14 +8,19 @@ from tests.unit.consortium.governed import World, remove
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY
-from twinledger.node.ordering.reconfiguration import PATIENCE, PATIENCE_WITH_LEADER, Governor, Judge
+from twinledger.node.ordering.reconfiguration import (
+    LEAVING_LEADER_STEPS,
+    LEAVING_STEPS,
+    Judge,
+    Reconfigurer,
+)
 
 A, B, C, D = (NodeId(f"{name}-1") for name in "abcd")
 
 
 @dataclass
 class Leader:
-    """What a governor sees of a node that leads; every other node has caught up."""
+    """What a reconfigurer sees of a node that leads; every other node has caught up."""
 
     world: World
     certified_height: int = 0
@@ -33,7 +38,7 @@ class Leader:
         chain: Any = self
         replica: Any = self
         judge = Judge(chain, self.world.chain_id)
-        self.governor = Governor(judge, replica, lambda: self.certified_height, self.call)
+        self.reconfigurer = Reconfigurer(judge, replica, lambda: self.certified_height, self.call)
 
     @property
     def consortium_changed_at(self) -> int:
@@ -67,19 +72,19 @@ def after_a_removal() -> Leader:
 def test_a_removed_node_stays_until_its_removal_is_certified():
     """Its own cosignature may be the one that is missing."""
     leader = after_a_removal()
-    leader.governor.step()
+    leader.reconfigurer.step()
     assert leader.proposed == []
     leader.certified_height = leader.world.height
-    leader.governor.step()
+    leader.reconfigurer.step()
     assert leader.proposed == [(A, B, C)]
 
 
 def test_a_removed_node_that_signs_nothing_does_not_stay_for_ever():
     leader = after_a_removal()
-    for _ in range(PATIENCE):
-        leader.governor.step()
+    for _ in range(LEAVING_STEPS):
+        leader.reconfigurer.step()
     assert leader.proposed == []
-    leader.governor.step()
+    leader.reconfigurer.step()
     assert leader.proposed == [(A, B, C)]
 
 
@@ -88,7 +93,7 @@ def test_no_step_is_taken_from_a_configuration_that_the_ledger_does_not_have_yet
     leader = after_a_removal()
     leader.certified_height = leader.world.height
     leader.configuration = Configuration((A, B, C, D), learners=(NodeId("e-1"),))
-    leader.governor.step()
+    leader.reconfigurer.step()
     assert leader.proposed == []
 
 
@@ -98,15 +103,15 @@ def test_a_leader_that_leaves_asks_each_that_stays_once_to_take_over():
     world.pass_(remove("d"))
     leader = Leader(world, leader=D)
     leader.certified_height = world.height
-    leader.governor.step()
+    leader.reconfigurer.step()
     leader.transferee = A
-    leader.governor.step()
+    leader.reconfigurer.step()
     assert leader.heirs == [A]
     leader.transferee = None
     for _ in range(2):
-        leader.governor.step()
+        leader.reconfigurer.step()
     assert (leader.heirs, leader.proposed) == ([A, B, C], [])
-    leader.governor.step()
+    leader.reconfigurer.step()
     assert leader.proposed == [(A, B, C)]
 
 
@@ -114,12 +119,12 @@ def test_who_follows_calls_for_another_leader_when_a_removed_one_does_not_go():
     world = World.of(4)
     follower = Leader(world, leader=D)
     follower.leads = False
-    for _ in range(PATIENCE_WITH_LEADER):
-        follower.governor.step()
+    for _ in range(LEAVING_LEADER_STEPS):
+        follower.reconfigurer.step()
     assert follower.calls == 0
     world.pass_(remove("d"))
-    for _ in range(PATIENCE_WITH_LEADER - 1):
-        follower.governor.step()
+    for _ in range(LEAVING_LEADER_STEPS - 1):
+        follower.reconfigurer.step()
     assert follower.calls == 0
-    follower.governor.step()
+    follower.reconfigurer.step()
     assert follower.calls == 1

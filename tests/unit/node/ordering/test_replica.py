@@ -1,4 +1,4 @@
-"""What the loop around the core adds: entries from the future are withheld, faults end the run."""
+"""The core's driver: entries from the future are withheld, and faults end the run."""
 
 import asyncio
 from collections.abc import Callable

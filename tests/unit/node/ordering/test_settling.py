@@ -1,4 +1,4 @@
-"""What those who wait are told once a block is executed."""
+"""The outcomes that waiting submitters get once a block is executed."""
 
 import asyncio
 from typing import Any, cast
@@ -60,9 +60,9 @@ def test_a_spoilt_copy_beside_the_good_one_settles_nothing(chain: Chain):
         fresh = Chain()
         waiting = Waiting(fresh, good)
         fresh.append(*copies)
-        (told,) = waiting.executed(fresh)
-        assert isinstance(told, Settled)
-        assert (told.receipt.committed, told.index) == (True, copies.index(good))
+        (outcome,) = waiting.executed(fresh)
+        assert isinstance(outcome, Settled)
+        assert (outcome.receipt.committed, outcome.index) == (True, copies.index(good))
 
 
 def test_a_copy_alone_that_did_not_count_leaves_the_good_one_to_be_handed_on_again(chain: Chain):
@@ -81,10 +81,10 @@ def test_what_did_not_count_may_still_take_effect(chain: Chain):
     raw = chain.sign(create("a"), by=[signer("utility/stranger")])
     waiting = Waiting(chain, raw)
     chain.append(raw)
-    (told,) = waiting.executed(chain)
-    assert isinstance(told, LedgerError)
-    assert told.code is Code.OUTCOME_UNKNOWN
-    assert "UNKNOWN_SIGNER" in told.detail
+    (outcome,) = waiting.executed(chain)
+    assert isinstance(outcome, LedgerError)
+    assert outcome.code is Code.OUTCOME_UNKNOWN
+    assert "UNKNOWN_SIGNER" in outcome.detail
 
 
 def test_a_rejection_says_why(chain: Chain):
@@ -92,10 +92,10 @@ def test_a_rejection_says_why(chain: Chain):
     raw = chain.sign(create("a"))
     waiting = Waiting(chain, raw)
     chain.append(raw)
-    (told,) = waiting.executed(chain)
-    assert isinstance(told, Settled)
-    assert told.refusal is not None
-    assert (told.refusal.code, told.refusal.failed_operation) == ("TWIN_EXISTS", 0)
+    (outcome,) = waiting.executed(chain)
+    assert isinstance(outcome, Settled)
+    assert outcome.refusal is not None
+    assert (outcome.refusal.code, outcome.refusal.failed_operation) == ("TWIN_EXISTS", 0)
 
 
 def test_what_stands_in_a_block_after_its_time_has_expired(chain: Chain):

@@ -1,4 +1,4 @@
-"""What a node takes charge of, whom it counts it for, and what a block leaves over."""
+"""Admission of transactions: the checks, the accounts, and those that a block leaves over."""
 
 import asyncio
 import time
@@ -102,8 +102,8 @@ async def test_only_a_later_block_says_that_a_transaction_never_takes_effect(
         expires_at_us = parse(over, here.chain.genesis.limits).expires_at_us
         for newest_us, certain in ((expires_at_us, False), (expires_at_us + 1, True)):
             here.submission.block_time_us = newest_us
-            ((_, found),) = await here.submission.submit([over], CALLER)
-            assert isinstance(found, Expired if certain else LedgerError)
+            ((_, status),) = await here.submission.submit([over], CALLER)
+            assert isinstance(status, Expired if certain else LedgerError)
 
 
 @looped
@@ -114,9 +114,9 @@ async def test_a_node_does_not_answer_for_what_had_expired_when_it_started(tmp_p
         started_us = parse(over, here.chain.genesis.limits).expires_at_us + 1
         later = replace(here.submission, block_time_us=started_us)
         later.block_time_us += 1
-        ((_, found),) = await later.submit([over], CALLER)
-        assert isinstance(found, LedgerError)
-        assert found.code is Code.EXPIRED
+        ((_, status),) = await later.submit([over], CALLER)
+        assert isinstance(status, LedgerError)
+        assert status.code is Code.EXPIRED
 
 
 @looped

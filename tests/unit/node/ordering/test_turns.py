@@ -1,4 +1,4 @@
-"""Who is next, when some want more than others."""
+"""Fair queueing, when some parties want more than others."""
 
 from collections import Counter
 

@@ -31,13 +31,13 @@ def keys(tmp_path) -> NodeKeys:
 
 
 def record(*certificates: bytes) -> Node:
-    shown = tuple(NodeCertificate(each, 1) for each in certificates)
-    return Node(NODE_ID, "a:1", "a:2", True, b"", b"", shown)
+    presented = tuple(NodeCertificate(each, 1) for each in certificates)
+    return Node(NODE_ID, "a:1", "a:2", True, b"", b"", presented)
 
 
-def load(folder: Path, keys: NodeKeys, shown: bytes | None = None) -> NodeKeys:
+def load(folder: Path, keys: NodeKeys, presented: bytes | None = None) -> NodeKeys:
     """Reads the folder for a record with these keys."""
-    certificates = (NodeCertificate(shown or keys.transports[0].certificate, 1),)
+    certificates = (NodeCertificate(presented or keys.transports[0].certificate, 1),)
     witness, log = keys.witness.public_key, keys.log.public_key
     return NodeKeys.load(folder, Node(NODE_ID, "a:1", "a:2", True, witness, log, certificates))
 
@@ -55,8 +55,8 @@ def test_a_node_starts_with_any_key_that_its_record_names(tmp_path, keys):
     added = add_transport(tmp_path, NAME)
     loaded = load(tmp_path, keys)
     witness, log = keys.witness.public_key, keys.log.public_key
-    for shown in (keys.transports[0].certificate, added):
-        certificates = (NodeCertificate(shown, 1),)
+    for presented in (keys.transports[0].certificate, added):
+        certificates = (NodeCertificate(presented, 1),)
         loaded.check(Node(NODE_ID, "a:1", "a:2", True, witness, log, certificates))
     certificates = (NodeCertificate(b"another", 1),)
     with pytest.raises(LedgerError) as refused:

@@ -1,4 +1,4 @@
-"""Who may connect, by the records that count now."""
+"""The current node records decide who may connect."""
 
 import logging
 from dataclasses import replace
@@ -22,13 +22,13 @@ HELD = {node_id: credential(node_id) for node_id in (ME, PEER, OTHER)}
 FRESH = credential(PEER)
 
 
-def record(node_id: NodeId, *shown: Credential) -> Node:
-    certificates = tuple(NodeCertificate(each.certificate, 1) for each in shown)
+def record(node_id: NodeId, *presented: Credential) -> Node:
+    certificates = tuple(NodeCertificate(each.certificate, 1) for each in presented)
     return Node(node_id, f"{node_id}:2", f"{node_id}:1", True, bytes(32), bytes(32), certificates)
 
 
 def records_of(*nodes: Node, insecure: bool = False, given: Profile | None = None) -> NodeRecords:
-    return NodeRecords(ME, owned(*nodes), 10, insecure=insecure, given=given)
+    return NodeRecords(ME, owned(*nodes), 10, insecure=insecure, profile=given)
 
 
 def owned(*nodes: Node) -> list[tuple[MemberName, Node]]:
@@ -97,14 +97,14 @@ def test_a_removed_node_is_refused_and_its_certificate_remembered():
 
 
 def test_a_change_is_told_and_a_block_that_changes_nothing_is_not():
-    told = []
+    notifications = []
     records = records_of(*everybody())
-    records.listen(lambda: told.append(sorted(records.nodes)))
+    records.listen(lambda: notifications.append(sorted(records.nodes)))
     records.executed(11, None)
     records.executed(12, owned(*everybody()))
-    assert told == []
+    assert notifications == []
     records.executed(13, owned(*everybody()[:2]))
-    assert told == [[ME, PEER]]
+    assert notifications == [[ME, PEER]]
 
 
 def test_a_listener_trusts_the_others_and_not_itself():
@@ -131,12 +131,12 @@ def test_a_strange_certificate_hides_no_other(strange):
 def test_a_node_shows_the_newest_of_its_certificates_that_it_holds():
     new, never_recorded = credential(ME), credential(ME)
     records = records_of(record(ME, HELD[ME], new))
-    assert records.shown([HELD[ME], never_recorded, new]) == [new, HELD[ME]]
-    assert records.shown([HELD[ME], never_recorded]) == [HELD[ME]]
+    assert records.presentable([HELD[ME], never_recorded, new]) == [new, HELD[ME]]
+    assert records.presentable([HELD[ME], never_recorded]) == [HELD[ME]]
 
 
 def test_a_node_whose_record_names_none_that_it_holds_shows_what_it_has():
-    assert records_of(record(ME, HELD[ME])).shown([FRESH]) == [FRESH]
+    assert records_of(record(ME, HELD[ME])).presentable([FRESH]) == [FRESH]
 
 
 def profile(height: int) -> Profile:
@@ -154,11 +154,11 @@ def test_a_node_that_was_away_takes_newer_certificates_from_a_profile():
 
 def test_a_node_admitted_after_this_ledgers_height_is_known_by_the_profile_alone():
     """Else a newcomer could not hear a leader that joined after genesis."""
-    records, shown = records_of(*everybody()[:2], given=profile(20)), HELD[OTHER].certificate
-    records.check(NEWER, shown)
+    records, presented = records_of(*everybody()[:2], given=profile(20)), HELD[OTHER].certificate
+    records.check(NEWER, presented)
     records.executed(20, None)
     assert set(records.nodes) == {ME, PEER}
-    assert refusal(records, NEWER, shown).code is Code.PEER_UNKNOWN
+    assert refusal(records, NEWER, presented).code is Code.PEER_UNKNOWN
 
 
 def test_a_newcomer_knows_the_other_nodes_of_now_by_a_profile_of_now():
@@ -185,12 +185,12 @@ def test_a_profile_of_the_past_counts_for_nothing():
 
 
 def test_tls_refuses_a_node_that_floods_and_is_shut_out():
-    told, records = [], records_of(*everybody())
-    records.listen(lambda: told.append(to_pem(HELD[OTHER].certificate) in records.roots()))
+    notifications, records = [], records_of(*everybody())
+    records.listen(lambda: notifications.append(to_pem(HELD[OTHER].certificate) in records.roots()))
     assert records.note_flood(HELD[OTHER].certificate) == OTHER
     records.shut(frozenset({"other"}))
     records.shut(frozenset())
-    assert told == [True, False, True]
+    assert notifications == [True, False, True]
 
 
 def test_who_floods_with_a_certificate_of_no_record_is_named_by_it():

@@ -15,8 +15,8 @@ CHAIN, STATEMENT = b"chain", b"a vote"
 OLD, NEW, OTHER = credential(A), credential(A), credential(B)
 
 
-def records(*shown: Credential | bytes) -> NodeRecords:
-    ders = [each if isinstance(each, bytes) else each.certificate for each in shown]
+def records(*presented: Credential | bytes) -> NodeRecords:
+    ders = [each if isinstance(each, bytes) else each.certificate for each in presented]
     certificates = tuple(NodeCertificate(der, 1) for der in ders)
     record = Node(A, "127.0.0.1:1", "127.0.0.1:2", True, b"", b"", certificates)
     return NodeRecords(A, [(MemberName("pump"), record)], 1)

@@ -1,4 +1,4 @@
-"""What another node sends is within its bounds, or refused before anybody looks at it."""
+"""A peer's message is within its bounds, or is refused before it is used."""
 
 from collections.abc import Iterator
 from typing import Any

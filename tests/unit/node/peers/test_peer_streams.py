@@ -1,4 +1,4 @@
-"""The core is told when a peer's last stream here ends; a peer that greets is dialled at once."""
+"""The core is notified when a peer's last stream ends; a peer that greets is dialled at once."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -31,7 +31,7 @@ FIRST_PAUSE_S = 0.05
 HELLO = pb.PeerHello(node_id=PEER, chain_id=b"chain", protocol_version=1)
 
 
-class Told:
+class FakeReplica:
     """In the place of the replica: keeps what it was told."""
 
     def __init__(self) -> None:
@@ -43,7 +43,7 @@ class Told:
     def step(self, message: Message) -> None:
         self.heard.append(message)
 
-    def hung_up(self, peer: NodeId) -> None:
+    def disconnected(self, peer: NodeId) -> None:
         self.gone.append(peer)
 
 
@@ -61,8 +61,8 @@ class Memory:
 
 
 def record(*certificates: bytes) -> tuple[MemberName, Node]:
-    shown = tuple(NodeCertificate(each, 1) for each in certificates)
-    return MemberName("peer"), Node(PEER, "127.0.0.1:1", "127.0.0.1:2", True, b"", b"", shown)
+    presented = tuple(NodeCertificate(each, 1) for each in certificates)
+    return MemberName("peer"), Node(PEER, "127.0.0.1:1", "127.0.0.1:2", True, b"", b"", presented)
 
 
 def service(
@@ -100,7 +100,7 @@ class Stream:
         self._over.set()
         assert [answer async for answer in self._answers] == []
 
-    async def end_when_told(self) -> None:
+    async def end_when_closed(self) -> None:
         await anext(self._answers)
 
     async def break_off(self) -> None:
@@ -114,11 +114,11 @@ class Stream:
 @pytest.mark.parametrize("end", [Stream.end, Stream.break_off])
 def test_the_core_is_told_when_a_peers_stream_ends(end: Any) -> None:
     async def story() -> None:
-        told = Told()
-        stream = await Stream(service(told, Memory()), HELLO).greeted()
-        assert told.gone == []
+        replica = FakeReplica()
+        stream = await Stream(service(replica, Memory()), HELLO).greeted()
+        assert replica.gone == []
         await end(stream)
-        assert told.gone == [PEER]
+        assert replica.gone == [PEER]
 
     asyncio.run(story())
 
@@ -136,7 +136,7 @@ def test_a_node_of_before_a_recovery_is_told_that_its_epoch_is_over(
     node_id: str, knows_of: int, code: Code | None
 ) -> None:
     async def story() -> None:
-        peers = service(Told(), Memory(), epoch=2)
+        peers = service(FakeReplica(), Memory(), epoch=2)
         hello = pb.PeerHello(node_id=node_id, chain_id=b"chain", protocol_version=1, epoch=knows_of)
         stream = Stream(peers, hello)
         if code is None:  # in the records, and still catching up
@@ -159,28 +159,28 @@ def test_a_peer_whose_certificate_is_over_is_cut_off_but_only_a_removed_one_is_g
     after: list[tuple[MemberName, Node]], code: Code, gone: list[NodeId]
 ) -> None:
     async def story() -> None:
-        told = Told()
+        replica = FakeReplica()
         records = NodeRecords(NodeId("me"), [record(b"old")], 0)
-        stream = await Stream(service(told, Memory(), records), HELLO, b"old").greeted()
+        stream = await Stream(service(replica, Memory(), records), HELLO, b"old").greeted()
         asyncio.get_running_loop().call_soon(records.executed, 1, after)
         with pytest.raises(LedgerError) as closed:
-            await stream.end_when_told()
+            await stream.end_when_closed()
         assert closed.value.code is code
-        assert told.gone == gone
+        assert replica.gone == gone
 
     asyncio.run(story())
 
 
 def test_the_streams_of_a_member_that_is_shut_out_are_cut_off_and_none_is_let_in_again() -> None:
     async def story() -> None:
-        told = Told()
+        replica = FakeReplica()
         records = NodeRecords(NodeId("me"), [record(b"old")], 0)
-        peers = service(told, Memory(), records)
+        peers = service(replica, Memory(), records)
         stream = await Stream(peers, HELLO, b"old").greeted()
         asyncio.get_running_loop().call_soon(records.shut, frozenset({"peer"}))
         with refused(Code.SHUT_OUT, "me neither hears nor calls peer-1"):
-            await stream.end_when_told()
-        assert told.gone == [PEER]
+            await stream.end_when_closed()
+        assert replica.gone == [PEER]
         with refused(Code.SHUT_OUT):
             await Stream(peers, HELLO, b"old").greeted()
 
@@ -190,7 +190,7 @@ def test_the_streams_of_a_member_that_is_shut_out_are_cut_off_and_none_is_let_in
 def test_a_stream_is_also_cut_off_while_its_greeting_is_still_being_sent() -> None:
     async def story() -> None:
         records = NodeRecords(NodeId("me"), [record(b"old")], 0)
-        stream = Stream(service(Told(), Memory(), records), HELLO, b"old")
+        stream = Stream(service(FakeReplica(), Memory(), records), HELLO, b"old")
         sending, sent = asyncio.Event(), asyncio.Event()
 
         async def serve() -> None:
@@ -198,7 +198,7 @@ def test_a_stream_is_also_cut_off_while_its_greeting_is_still_being_sent() -> No
             await stream.greeted()
             sending.set()
             await sent.wait()
-            await stream.end_when_told()
+            await stream.end_when_closed()
 
         serving = asyncio.ensure_future(serve())
         await sending.wait()
@@ -215,15 +215,15 @@ def test_a_stream_is_also_cut_off_while_its_greeting_is_still_being_sent() -> No
 
 @looped
 async def test_a_newer_stream_of_a_peer_closes_the_older_and_the_peer_is_not_gone() -> None:
-    told = Told()
-    peers = service(told, Memory())
+    replica = FakeReplica()
+    peers = service(replica, Memory())
     old = await Stream(peers, HELLO).greeted()
     new = await Stream(peers, HELLO).greeted()
     with refused(Code.OVERLOADED, "newer stream"):
-        await old.end_when_told()
-    assert told.gone == []
+        await old.end_when_closed()
+    assert replica.gone == []
     await new.end()
-    assert told.gone == [PEER]
+    assert replica.gone == [PEER]
 
 
 @looped
@@ -232,48 +232,48 @@ async def test_a_stream_that_does_not_begin_with_a_greeting_is_closed() -> None:
         await asyncio.Event().wait()
         yield pb.ExchangeRequest()
 
-    peers = replace(service(Told(), Memory()), greeting_s=0)
+    peers = replace(service(FakeReplica(), Memory()), greeting_s=0)
     with refused(Code.REQUEST_TIMEOUT):
         await anext(peers.exchange(silence(), None))
 
 
 @looped
 async def test_a_peer_that_greets_again_and_again_waits_and_is_named() -> None:
-    told, clock = Told(), Clock()
-    peers = replace(service(told, Memory()), question_shares=clock.shares())
+    replica, clock = FakeReplica(), Clock()
+    peers = replace(service(replica, Memory()), question_shares=clock.shares())
     while not clock.waited_s:
         await (await Stream(peers, HELLO).greeted()).end()
-        assert len(told.gone) < 100
-    (warning,) = told.transport.peers[PEER].warnings
+        assert len(replica.gone) < 100
+    (warning,) = replica.transport.peers[PEER].warnings
     assert "more than its share" in warning
 
 
 @looped
 async def test_questions_without_end_are_dropped_and_answers_behind_them_are_heard() -> None:
-    told, ends = Told(), (PEER, NodeId("me"), Term(1))
-    peers = replace(service(told, Memory()), question_shares=Clock().shares())
+    replica, ends = FakeReplica(), (PEER, NodeId("me"), Term(1))
+    peers = replace(service(replica, Memory()), question_shares=Clock().shares())
     vote, read, answer = (
         TimeoutNow(*ends),
         ReadRequest(*ends, b""),
         HeartbeatResponse(*ends, 1),
     )
-    while not told.transport.peers[PEER].faults:
+    while not replica.transport.peers[PEER].faults:
         await peers._take(PEER, vote)
-        assert len(told.heard) < 100_000
-    told.heard.clear()
+        assert len(replica.heard) < 100_000
+    replica.heard.clear()
     for message in (vote, read, answer):
         await peers._take(PEER, message)
-    assert told.heard == [answer]
+    assert replica.heard == [answer]
 
 
 @looped
 async def test_a_read_beyond_the_share_of_its_node_comes_a_little_later() -> None:
-    told, clock = Told(), Clock()
-    peers = replace(service(told, Memory()), question_shares=clock.shares())
+    replica, clock = FakeReplica(), Clock()
+    peers = replace(service(replica, Memory()), question_shares=clock.shares())
     peers.question_shares.take(PEER, BURST_S + 1e-6)
     await peers._take(PEER, ReadRequest(PEER, NodeId("me"), Term(1), b""))
-    assert told.heard == []
-    await until(lambda: len(told.heard) == 1)
+    assert replica.heard == []
+    await until(lambda: len(replica.heard) == 1)
 
 
 @looped
@@ -282,16 +282,16 @@ async def test_what_a_read_costs_counts_before_the_next_one_begins_though_both_c
 ) -> None:
     thread_time = count(step=BURST_S + 1).__next__
     monkeypatch.setattr(peer_service, "time", SimpleNamespace(thread_time=thread_time))
-    told, clock = Told(), Clock()
+    replica, clock = FakeReplica(), Clock()
     peers = replace(
-        service(told, Memory()),
+        service(replica, Memory()),
         call_shares=clock.shares(),
         readers=new_readers(),
         proofs=SimpleNamespace(state=lambda *_: pb.GetStateResponse()),  # type: ignore[arg-type]
     )
     await asyncio.gather(*(peers.get_state(pb.GetStateRequest(hello=HELLO), None) for _ in "ab"))
     assert clock.waited_s == pytest.approx(1 / SHARE)
-    assert told.transport.peers[PEER].faults == 1
+    assert replica.transport.peers[PEER].faults == 1
 
 
 @pytest.mark.parametrize(
@@ -307,7 +307,7 @@ async def test_a_peer_waits_for_the_large_transactions_that_it_should_have_refus
         return [(position, LedgerError(code)) for position in range(len(raws)) if code]
 
     peers = replace(
-        service(Told(), Memory()),
+        service(FakeReplica(), Memory()),
         call_shares=clock.shares(),
         submission=SimpleNamespace(take_forwarded=take_forwarded),  # type: ignore[arg-type]
     )
@@ -327,7 +327,7 @@ async def test_what_a_peer_forwards_is_taken_in_the_order_in_which_it_came() -> 
         taken.extend(raws)
         return []
 
-    peers = service(Told(), Memory())
+    peers = service(FakeReplica(), Memory())
     peers.submission = SimpleNamespace(take_forwarded=take_forwarded)  # type: ignore[assignment]
     requests = [
         pb.ForwardTransactionsRequest(hello=HELLO, transactions=raws)
@@ -350,7 +350,7 @@ async def test_a_peer_that_is_removed_while_its_greeting_waits_is_not_let_in() -
 
     shares = Shares(lambda: 0.0, removed)
     shares.take(PEER, 2 * BURST_S)
-    peers = replace(service(Told(), Memory(), records), question_shares=shares)
+    peers = replace(service(FakeReplica(), Memory(), records), question_shares=shares)
     with refused(Code.PEER_UNKNOWN):
         await Stream(peers, HELLO, b"its").greeted()
 
@@ -363,7 +363,7 @@ async def test_one_peer_that_reads_snapshots_slowly_keeps_no_other_from_reading_
         0,
         insecure=True,
     )
-    peers = service(Told(), Memory(), records)
+    peers = service(FakeReplica(), Memory(), records)
 
     def fetch(node: NodeId) -> Any:
         hello = pb.PeerHello(node_id=node, chain_id=b"chain", protocol_version=1)
@@ -383,29 +383,29 @@ async def test_one_peer_that_reads_snapshots_slowly_keeps_no_other_from_reading_
 )
 @looped
 async def test_who_makes_calls_that_no_node_makes_is_named(error: Code, faults: int) -> None:
-    told = Told()
-    told.transport.follow([(PEER, Dialling("127.0.0.1:1", (b"its",)))])
-    await service(told, Memory()).refused(LedgerError(error, "a field"), b"its")
-    assert told.transport.peers[PEER].faults == faults
+    replica = FakeReplica()
+    replica.transport.follow([(PEER, Dialling("127.0.0.1:1", (b"its",)))])
+    await service(replica, Memory()).refused(LedgerError(error, "a field"), b"its")
+    assert replica.transport.peers[PEER].faults == faults
 
 
 @looped
 async def test_who_makes_one_call_after_another_that_is_refused_waits_for_its_answers() -> None:
-    told, clock = Told(), Clock()
-    told.transport.follow([(PEER, Dialling("127.0.0.1:1", (b"its",)))])
-    peers = replace(service(told, Memory()), refusal_shares=clock.shares())
+    replica, clock = FakeReplica(), Clock()
+    replica.transport.follow([(PEER, Dialling("127.0.0.1:1", (b"its",)))])
+    peers = replace(service(replica, Memory()), refusal_shares=clock.shares())
     calls = 0
     while not clock.waited_s:
         await peers.refused(LedgerError(Code.WRONG_CHAIN), b"its")
         calls += 1
         assert calls < 10_000
-    assert told.transport.peers[PEER].faults == 1
+    assert replica.transport.peers[PEER].faults == 1
 
 
 @looped
 async def test_of_those_who_are_shut_out_none_waits_for_what_another_was_refused() -> None:
     clock = Clock()
-    peers = replace(service(Told(), Memory()), refusal_shares=clock.shares())
+    peers = replace(service(FakeReplica(), Memory()), refusal_shares=clock.shares())
     while not clock.waited_s:
         await peers.refused(LedgerError(Code.SHUT_OUT), b"one's")
     waited_s = clock.waited_s
@@ -415,23 +415,23 @@ async def test_of_those_who_are_shut_out_none_waits_for_what_another_was_refused
 
 def test_a_stream_that_was_refused_tells_nothing() -> None:
     async def story() -> None:
-        told = Told()
+        replica = FakeReplica()
         stranger = pb.PeerHello(node_id=PEER, chain_id=b"other", protocol_version=1)
         with pytest.raises(LedgerError) as refused:
-            await Stream(service(told, Memory()), stranger).greeted()
+            await Stream(service(replica, Memory()), stranger).greeted()
         assert refused.value.code is Code.WRONG_CHAIN
-        assert told.gone == []
+        assert replica.gone == []
 
     asyncio.run(story())
 
 
 def test_a_peer_that_greets_is_dialled_without_waiting_for_the_pause_to_end() -> None:
     async def story() -> None:
-        told = Told()
-        peer = told.transport.peers[PEER]
+        replica = FakeReplica()
+        peer = replica.transport.peers[PEER]
         waiting = asyncio.ensure_future(peer._wait_to_dial(3600))
         await asyncio.sleep(0)
-        await Stream(service(told, Memory()), HELLO).greeted()
+        await Stream(service(replica, Memory()), HELLO).greeted()
         assert await asyncio.wait_for(waiting, 10) == FIRST_PAUSE_S
 
     asyncio.run(story())
@@ -439,7 +439,7 @@ def test_a_peer_that_greets_is_dialled_without_waiting_for_the_pause_to_end() ->
 
 def test_pauses_grow_while_the_peer_is_away() -> None:
     async def story() -> None:
-        peer = Told().transport.peers[PEER]
+        peer = FakeReplica().transport.peers[PEER]
         assert await peer._wait_to_dial(0.01) == 0.02
         assert await peer._wait_to_dial(0) == 0
 
@@ -448,7 +448,7 @@ def test_pauses_grow_while_the_peer_is_away() -> None:
 
 def test_a_greeting_of_a_peer_that_is_connected_asks_for_no_dialling() -> None:
     async def story() -> None:
-        peer = Told().transport.peers[PEER]
+        peer = FakeReplica().transport.peers[PEER]
         peer.connected = True
         peer.heard()
         assert await peer._wait_to_dial(0.01) == 0.02
@@ -469,7 +469,7 @@ def test_what_a_call_says_of_its_log_is_not_held_against_what_a_stream_brought_m
             return []
 
     async def story() -> None:
-        peers = service(Told(), Forgetful())
+        peers = service(FakeReplica(), Forgetful())
         peers.submission = Taking()  # type: ignore[assignment]
         call = pb.ForwardTransactionsRequest(hello=HELLO, transactions=[b"t"])
         assert not (await peers.forward_transactions(call, None)).refusals

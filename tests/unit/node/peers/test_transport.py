@@ -20,7 +20,7 @@ from tests.unit.node.callbacks import peer_callbacks
 from twinledger.consensus import Index, NodeId, ReadResponse, Term
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.clock import Clock
-from twinledger.node.peers.dialling import Dialling, Way
+from twinledger.node.peers.dialling import Dialling, Endpoint
 from twinledger.node.peers.transport import MAX_QUEUED_BYTES, Peer, Transport
 from twinledger.storage.disk.failure import StorageFailure
 from twinledger.v1 import peer_service_pb2 as pb
@@ -124,8 +124,8 @@ async def test_the_log_says_once_that_a_peer_is_not_reached(caplog: pytest.LogCa
     )
     async with running(made):
         await within(thrice.wait())
-    (said,) = [each for each in caplog.records if each.getMessage() == "peer is not reached"]
-    assert "failed to connect" in vars(said)["reason"]
+    (logged,) = [each for each in caplog.records if each.getMessage() == "peer is not reached"]
+    assert "failed to connect" in vars(logged)["reason"]
 
 
 def test_a_peer_that_has_moved_is_dialled_at_its_new_address_at_once():
@@ -165,12 +165,12 @@ async def test_a_connected_peer_is_told_the_time_and_its_answer_measures_the_rou
         made.follow([(PEER, Dialling(address, None))])
         peer = made.peers[PEER]
         theirs.received(OTHER, await within(listener.signals.get()))
-        peer.hear_time(theirs.signal(OTHER))
+        peer.receive_clock_signal(theirs.signal(OTHER))
         assert list(made.round_trips()) == [PEER]
         assert (await within(listener.signals.get())).HasField("echoed_us")
         made.follow([])
         await until(lambda: not peer.connected)
-        peer.hear_time(theirs.signal(OTHER))
+        peer.receive_clock_signal(theirs.signal(OTHER))
         assert not made.round_trips()
 
 
@@ -401,31 +401,31 @@ def test_a_failure_of_the_own_disk_ends_the_node_also_while_a_peer_is_greeted(mo
 def test_tries_go_through_all_ways_the_newest_certificates_first():
     mine: Any = ("my new", "my old")
     dialling = Dialling("a:1", (b"old", b"new"), mine)
-    ways = [dialling.way(number) for number in range(5)]
-    assert ways[:4] == [
-        Way("a:1", b"new", mine[0]),
-        Way("a:1", b"old", mine[0]),
-        Way("a:1", b"new", mine[1]),
-        Way("a:1", b"old", mine[1]),
+    endpoints = [dialling.endpoint(number) for number in range(5)]
+    assert endpoints[:4] == [
+        Endpoint("a:1", b"new", mine[0]),
+        Endpoint("a:1", b"old", mine[0]),
+        Endpoint("a:1", b"new", mine[1]),
+        Endpoint("a:1", b"old", mine[1]),
     ]
-    assert ways[4] == ways[0]
+    assert endpoints[4] == endpoints[0]
 
 
 def test_a_stream_stays_while_it_leads_to_the_same_end_whatever_this_node_shows():
     mine: Any = ("my old",)
     renewed: Any = ("my new", "my old")
     dialling = Dialling("a:1", (b"old",), mine)
-    way = dialling.way(0)
-    assert Dialling("a:1", (b"old", b"new"), mine).leads_to(way)
-    assert Dialling("a:1", (b"old",), renewed[:1]).leads_to(way)
-    assert not Dialling("a:1", (b"new",), mine).leads_to(way)
-    assert not Dialling("b:1", (b"old",), mine).leads_to(way)
+    endpoint = dialling.endpoint(0)
+    assert Dialling("a:1", (b"old", b"new"), mine).leads_to(endpoint)
+    assert Dialling("a:1", (b"old",), renewed[:1]).leads_to(endpoint)
+    assert not Dialling("a:1", (b"new",), mine).leads_to(endpoint)
+    assert not Dialling("b:1", (b"old",), mine).leads_to(endpoint)
     assert not dialling.leads_to(None)
 
 
 def test_a_peer_without_a_certificate_is_never_dialled():
     with pytest.raises(LedgerError) as refused:
-        Dialling("a:1", ()).way(0)
+        Dialling("a:1", ()).endpoint(0)
     assert refused.value.code is Code.BAD_CERTIFICATE
 
 
@@ -452,9 +452,11 @@ async def test_a_greeting_is_made_when_the_connection_is_up() -> None:
             greeted_in.append(states[0])
             return lambda _: streaming()
 
-    way = SimpleNamespace(open=Channel)
+    endpoint = SimpleNamespace(open=Channel)
     peer = Peer(
-        PEER, cast("Any", SimpleNamespace(way=lambda _: way)), peer_callbacks(hello=lambda: HELLO)
+        PEER,
+        cast("Any", SimpleNamespace(endpoint=lambda _: endpoint)),
+        peer_callbacks(hello=lambda: HELLO),
     )
     await peer._dial(0)
     assert greeted_in == [state.READY]
