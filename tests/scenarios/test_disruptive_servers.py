@@ -110,7 +110,7 @@ def test_a_leader_with_a_bare_quorum_stays() -> None:
 
 
 def test_one_that_campaigns_again_and_again_and_wants_no_vote_keeps_nobody_from_leading() -> None:
-    """It claims the newest log when it asks for pre_votes, and the oldest when it asks for votes."""
+    """It claims the newest log in its pre-vote requests, and the oldest in its vote requests."""
     cluster = Cluster("abcd")
     cluster.crash("d")
     for name in "abc":
@@ -163,7 +163,7 @@ def time_out_one_after_another(cluster: Cluster) -> None:
 
 
 def pre_votes_to_d(cluster: Cluster, begun: QuorumProof | None = None) -> QuorumProof | None:
-    """Ask the others to let d campaign in the next term. Return the pre_votes of a quorum, if any.
+    """Ask the others to let d campaign in the next term. Return the pre-votes of a quorum, if any.
 
     `begun` shows them the present term; by default it is what their disks hold.
     """
