@@ -153,14 +153,14 @@ class Judged:
 def judged(execution: Execution) -> list[Judged]:
     """What became of each transaction of a block."""
     refusals = {refusal.index: refusal for refusal in execution.refusals}
-    found = []
+    results = []
     for index, receipt in enumerate(map(Receipt.decode, execution.receipts)):
         refusal = refusals.get(index)
         assert not (receipt.committed and refusal)
         no_room = index >= len(execution.receipts) - len(execution.left_over)
         outcome = "BLOCK_FULL" if no_room else refusal.code if refusal else str(receipt.outcome)
-        found.append(Judged(receipt, outcome, refusal.failed_operation if refusal else None))
-    return found
+        results.append(Judged(receipt, outcome, refusal.failed_operation if refusal else None))
+    return results
 
 
 def replace_effect(

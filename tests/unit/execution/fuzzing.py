@@ -1,4 +1,4 @@
-"""Executes hostile transactions by the thousand and prints one digest of all that came of them.
+"""Executes hostile transactions by the thousand and prints one digest of all results.
 
     python -m tests.unit.execution.fuzzing FIRST_SEED TRANSACTIONS
 

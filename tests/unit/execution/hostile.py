@@ -1,4 +1,4 @@
-"""Whole transactions that mean harm, over a consortium in memory: seeded, so that each comes again.
+"""Hostile transactions against a consortium in memory, seeded so that each is reproducible.
 
 Most operations are such as could take effect, for only those reach what stands behind the first
 check. Odd values stand in every part of every file that travels in one, signed by the right keys.

@@ -1,4 +1,4 @@
-"""Counting what Python does, which is the same on a busy machine."""
+"""Counts the interpreter's steps, which unlike time do not vary on a busy machine."""
 
 import sys
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Every node must come to the same bytes, whatever its memory looks like."""
+"""Every node must produce the same bytes, whatever its memory looks like."""
 
 import os
 import subprocess

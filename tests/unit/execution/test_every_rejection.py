@@ -1,4 +1,4 @@
-"""Every code that a transaction can earn by itself, earned in a block."""
+"""Every code with which a transaction's content can be refused, provoked in a block."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -209,9 +209,9 @@ def passing(chain: Chain, change: Change) -> None:
 
 
 def plan_of(chain: Chain, number: int) -> bytes:
-    found = find_proposal(chain.state, number)
-    assert found is not None
-    return found.plan
+    proposal = find_proposal(chain.state, number)
+    assert proposal is not None
+    return proposal.plan
 
 
 def used(chain: Chain) -> bytes:
@@ -249,10 +249,10 @@ AROUND: dict[Code, Callable[[Chain], bytes]] = {
 
 def rejected_alone(code: Code) -> Callable[[Chain], bytes]:
     """The first case of a code among those that need no state."""
-    for raw, found in BAD_TRANSACTIONS.values():
-        if found is code:
+    for raw, expected in BAD_TRANSACTIONS.values():
+        if expected is code:
             return lambda _chain: raw
-    message = next(message for message, found in BAD_OPERATIONS.values() if found is code)
+    message = next(message for message, expected in BAD_OPERATIONS.values() if expected is code)
     return lambda chain: chain.sign(message)
 
 

@@ -234,25 +234,27 @@ def proven_end(root: bytes, path: bytes, value: bytes | None, proof: bytes) -> i
     form, end, depth = struct.unpack(">BBH", proof[:4])
     assert (form, end in (1, 2, 3), depth <= 256) == (1, True, True)
     start = 4 + (depth + 7) // 8
-    bits = [turn(proof[4:start], place) for place in range(depth)]
+    bits = [turn(proof[4:start], level) for level in range(depth)]
     hashes = [proof[at : at + 32] for at in range(start, len(proof), 32)]
     assert len(proof) == start + 32 * (sum(bits) + (2 if end == 3 else 0))
     assert not depth or bits[-1]
-    found = bytes(32)
+    computed = bytes(32)
     if end == 1:
         assert value is not None
-        found = domain("state-leaf", path + value)
+        computed = domain("state-leaf", path + value)
     elif end == 3:
         other = hashes[-2]
         assert other != path
-        assert [turn(other, place) for place in range(depth)] == [
-            turn(path, place) for place in range(depth)
+        assert [turn(other, level) for level in range(depth)] == [
+            turn(path, level) for level in range(depth)
         ]
-        found = domain("state-leaf", other + hashes[-1])
-    for place in range(depth - 1, -1, -1):
-        beside = hashes[sum(bits[:place])] if bits[place] else bytes(32)
-        found = domain("state-node", beside + found if turn(path, place) else found + beside)
-    assert found == root
+        computed = domain("state-leaf", other + hashes[-1])
+    for level in range(depth - 1, -1, -1):
+        beside = hashes[sum(bits[:level])] if bits[level] else bytes(32)
+        computed = domain(
+            "state-node", beside + computed if turn(path, level) else computed + beside
+        )
+    assert computed == root
     return int(end)
 
 
@@ -358,9 +360,9 @@ def test_the_form_of_a_snapshot_and_of_the_certificates_beside_it():
 
 
 def listed_update(update: dict[str, Any]) -> bytes:
-    places = (update["version"], update["transaction_index"], update["operation_index"])
+    position = (update["version"], update["transaction_index"], update["operation_index"])
     ending = bytes.fromhex(update["transaction_id"]) + str(update["twin"]).encode()
-    return struct.pack(">QII", *places) + ending
+    return struct.pack(">QII", *position) + ending
 
 
 def forked(leaf: bytes) -> list[bytes]:

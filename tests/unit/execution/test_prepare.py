@@ -1,4 +1,4 @@
-"""What can be judged before there is a state."""
+"""The checks of a transaction that need no state."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Whoever changes who certifies, a block is one step from one witness set to the next."""
+"""A block raises the witness set's number by at most one, however many changes it makes."""
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain
 from twinledger.client import operations as governance

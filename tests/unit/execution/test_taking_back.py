@@ -1,4 +1,4 @@
-"""Whatever rule or limit the members agree on, they can take it back by the same commands."""
+"""Members can revert any rule or limit that they agree on, with the same commands."""
 
 from collections.abc import Sequence
 from dataclasses import asdict

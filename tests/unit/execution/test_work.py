@@ -1,4 +1,4 @@
-"""What a block has room for: number, bytes and work of its transactions."""
+"""The limits of a block: the number, bytes and work of its transactions."""
 
 from dataclasses import replace
 from pathlib import Path

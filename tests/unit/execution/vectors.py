@@ -277,8 +277,8 @@ def snapshot(blocks: list[dict[str, Any]], chain: Chain) -> dict[str, Any]:
     return {
         "records": [{"key": key.hex(), "value": value.hex()} for key, value in records],
         "updates": [
-            {"twin": twin, **place._asdict(), "transaction_id": place.transaction_id.hex()}
-            for twin, place in updates
+            {"twin": twin, **position._asdict(), "transaction_id": position.transaction_id.hex()}
+            for twin, position in updates
         ],
         "chunks": [chunk.hex() for chunk in chunks],
         "term": manifest.term,
@@ -297,7 +297,11 @@ def evidence() -> list[dict[str, Any]]:
     for smaller, larger, by in ((6, 6, name), (4, 7, name), (5, 7, NAMES[1])):
         pair = claim(name, head_of(one, smaller), by=by), claim(name, head_of(two, larger))
         made.append(find_evidence(two, witness_key(name).public_key, *pair))
-    return [{"witness": found.witness, "evidence": found.encode().hex()} for found in made if found]
+    return [
+        {"witness": evidence.witness, "evidence": evidence.encode().hex()}
+        for evidence in made
+        if evidence
+    ]
 
 
 def disqualification() -> dict[str, Any]:
@@ -430,10 +434,10 @@ def entries(chain: Chain, blocks: list[dict[str, Any]]) -> list[dict[str, Any]]:
     logged.append((EntryKind.CONFIGURATION, 3, "0102"))
     previous, rows = chain.genesis.chain_id, []
     for index, (kind, term, payload) in enumerate(logged, start=1):
-        found = entry_hash(previous, Index(index), Term(term), kind, bytes.fromhex(payload))
+        digest = entry_hash(previous, Index(index), Term(term), kind, bytes.fromhex(payload))
         row = {"index": index, "term": term, "kind": kind.value, "payload": payload}
-        rows.append({**row, "previous": previous.hex(), "hash": found.hex()})
-        previous = found
+        rows.append({**row, "previous": previous.hex(), "hash": digest.hex()})
+        previous = digest
     return rows
 
 

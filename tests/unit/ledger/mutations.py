@@ -1,4 +1,4 @@
-"""Messages that say the same in other bytes, or nearly: what parsers disagree about."""
+"""Other encodings of the same message, or nearly the same, on which parsers disagree."""
 
 import random
 from collections.abc import Callable, Sequence
@@ -26,12 +26,12 @@ def tag(number: int, kind: int, padding: int = 0) -> bytes:
 
 def read_varint(raw: bytes, at: int) -> tuple[int, int]:
     """A varint of sound bytes, and where it ends."""
-    found = shift = 0
+    number = shift = 0
     while True:
-        found |= (raw[at] & 0x7F) << shift
+        number |= (raw[at] & 0x7F) << shift
         shift, at = shift + 7, at + 1
         if not raw[at - 1] & 0x80:
-            return found, at
+            return number, at
 
 
 def fields_of(raw: bytes) -> list[bytes]:

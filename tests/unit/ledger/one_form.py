@@ -83,15 +83,15 @@ def check_content(field: FieldDescriptor, content: bytes, *, packed: bool) -> No
 
 
 def shortest(raw: bytes, at: int) -> tuple[int, int]:
-    found = shift = 0
+    number = shift = 0
     start = at
     while True:
-        found |= (raw[at] & 0x7F) << shift
+        number |= (raw[at] & 0x7F) << shift
         shift, at = shift + 7, at + 1
         if not raw[at - 1] & 0x80:
-            assert raw[start:at] == varint(found)
-            assert found < 1 << 64
-            return found, at
+            assert raw[start:at] == varint(number)
+            assert number < 1 << 64
+            return number, at
 
 
 def well_formed(raw: bytes) -> bool:

@@ -100,8 +100,8 @@ def test_damaged_bytes_are_refused_or_are_the_encoding_of_what_they_mean(
     value: Any, data: st.DataObject
 ):
     raw = bytearray(encode(value))
-    place = data.draw(st.integers(0, len(raw) - 1))
-    raw[place] = data.draw(st.integers(0, 255))
+    position = data.draw(st.integers(0, len(raw) - 1))
+    raw[position] = data.draw(st.integers(0, 255))
     assert is_refused_or_canonical(bytes(raw))
 
 

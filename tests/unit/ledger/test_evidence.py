@@ -1,4 +1,4 @@
-"""Evidence names who signed two histories, whatever the sizes, and nobody else."""
+"""Evidence convicts a key that signed two histories, whatever the sizes, and no other key."""
 
 from dataclasses import replace
 from itertools import combinations
@@ -28,7 +28,7 @@ TWO = MemoryHistory.of(branch(9, b"two", LENGTH))
 sizes = st.integers(1, LENGTH)
 
 
-def found(
+def evidence_of(
     smaller: int, larger: int, tree: MemoryHistory = TWO, by: tuple[str, str] = (LIAR, LIAR)
 ) -> Evidence | None:
     one, other = head_of(ONE, smaller), head_of(TWO, larger)
@@ -36,7 +36,7 @@ def found(
 
 
 def evidence(smaller: int, larger: int, by: tuple[str, str] = (LIAR, LIAR)) -> Evidence:
-    made = found(smaller, larger, by=by)
+    made = evidence_of(smaller, larger, by=by)
     assert made is not None
     return made
 
@@ -44,7 +44,7 @@ def evidence(smaller: int, larger: int, by: tuple[str, str] = (LIAR, LIAR)) -> E
 @pytest.mark.parametrize("larger", range(10, LENGTH + 1))
 @pytest.mark.parametrize("smaller", [10, 11, 15, 16, 17, 23, 24])
 def test_two_heads_on_two_branches_convict_whatever_their_sizes(smaller: int, larger: int):
-    made = found(smaller, larger, TWO if smaller <= larger else ONE)
+    made = evidence_of(smaller, larger, TWO if smaller <= larger else ONE)
     assert made is not None
     raw = made.encode()
     assert len(raw) <= MAX_BYTES
@@ -54,7 +54,7 @@ def test_two_heads_on_two_branches_convict_whatever_their_sizes(smaller: int, la
 
 @given(st.integers(1, 9), sizes)
 def test_heads_below_the_fork_convict_nobody(smaller: int, larger: int):
-    assert found(smaller, larger, TWO if smaller <= larger else ONE) is None
+    assert evidence_of(smaller, larger, TWO if smaller <= larger else ONE) is None
 
 
 def test_the_order_in_which_the_heads_are_given_does_not_matter():
@@ -63,7 +63,7 @@ def test_the_order_in_which_the_heads_are_given_does_not_matter():
 
 
 def test_a_tree_that_is_not_the_larger_heads_finds_nothing():
-    assert found(10, 20, ONE) is None
+    assert evidence_of(10, 20, ONE) is None
 
 
 def test_the_same_head_signed_again_later_is_no_evidence():
@@ -166,10 +166,10 @@ def test_liars_are_named_and_a_node_that_only_extended_its_branch_never_is(data:
     )
     for name, signed in heads.items():
         public_key = witness_key(name).public_key
-        told = [claim(name, head_of(trees[where], size)) for where, size in signed]
+        claims = [claim(name, head_of(trees[where], size)) for where, size in signed]
         proofs = [
             made.encode()
-            for one, other in combinations(told, 2)
+            for one, other in combinations(claims, 2)
             for tree in trees
             if (made := find_evidence(tree, public_key, one, other))
         ]
@@ -186,7 +186,7 @@ def test_nothing_made_of_honest_heads_convicts(pair: list[int], data: st.DataObj
     smaller, larger = (claim(LIAR, head_of(ONE, size)) for size in (first, second))
     known = [*ONE.hashes.values(), *TWO.hashes.values(), head_of(ONE, first).root]
     hashes = st.sampled_from(known)
-    way = tuple(data.draw(st.lists(hashes, max_size=6)))
-    made = Evidence(KEY, smaller, larger, data.draw(hashes), way)
+    path = tuple(data.draw(st.lists(hashes, max_size=6)))
+    made = Evidence(KEY, smaller, larger, data.draw(hashes), path)
     with refused(Code.EVIDENCE_INVALID):
         check_evidence(made.encode(), KEY, ORIGIN)

@@ -24,10 +24,10 @@ pairs = st.tuples(st.integers(1, 70), st.integers(1, 70)).map(sorted)
 
 
 def split(size: int) -> int:
-    found = 1
-    while found * 2 < size:
-        found *= 2
-    return found
+    power = 1
+    while power * 2 < size:
+        power *= 2
+    return power
 
 
 def defined_inclusion(index: int, leaves: list[bytes]) -> list[bytes]:
@@ -62,47 +62,47 @@ def test_the_tree_of_no_leaves_has_the_empty_root():
 @given(st.integers(1, 70), st.data())
 def test_inclusion_is_proven_as_the_rfc_defines(size: int, data: st.DataObject):
     index = data.draw(st.integers(0, size - 1))
-    way = inclusion_proof(TREE, index, size)
-    assert list(way) == defined_inclusion(index, LEAVES[:size])
-    verify_inclusion(ROOTS[size], size, index, LEAVES[index], way)
+    path = inclusion_proof(TREE, index, size)
+    assert list(path) == defined_inclusion(index, LEAVES[:size])
+    verify_inclusion(ROOTS[size], size, index, LEAVES[index], path)
 
 
 @given(pairs)
 def test_consistency_is_proven_as_the_rfc_defines(sizes: list[int]):
     first, second = sizes
-    way = consistency_proof(TREE, first, second)
-    assert list(way) == defined_consistency(first, LEAVES[:second])
-    verify_consistency(ROOTS[first], first, ROOTS[second], second, way)
+    path = consistency_proof(TREE, first, second)
+    assert list(path) == defined_consistency(first, LEAVES[:second])
+    verify_consistency(ROOTS[first], first, ROOTS[second], second, path)
 
 
 @given(st.integers(1, 70), st.data())
 def test_another_leaf_root_index_or_size_is_refused(size: int, data: st.DataObject):
     index, other = data.draw(st.integers(0, size - 1)), data.draw(st.integers(-1, 80))
-    way = inclusion_proof(TREE, index, size)
+    path = inclusion_proof(TREE, index, size)
     with refused(Code.PROOF_INVALID):
-        verify_inclusion(ROOTS[size], size, index, b"another", way)
+        verify_inclusion(ROOTS[size], size, index, b"another", path)
     with refused(Code.PROOF_INVALID):
-        verify_inclusion(b"r" * 32, size, index, LEAVES[index], way)
+        verify_inclusion(b"r" * 32, size, index, LEAVES[index], path)
     if other != index:
         with refused(Code.PROOF_INVALID):
-            verify_inclusion(ROOTS[size], size, other, LEAVES[index], way)
+            verify_inclusion(ROOTS[size], size, other, LEAVES[index], path)
     if other <= index:
         with refused(Code.PROOF_INVALID):
-            verify_inclusion(ROOTS[size], other, index, LEAVES[index], way)
+            verify_inclusion(ROOTS[size], other, index, LEAVES[index], path)
 
 
 @given(pairs)
 def test_another_root_or_an_older_tree_is_refused(sizes: list[int]):
     first, second = sizes
-    way = consistency_proof(TREE, first, second)
+    path = consistency_proof(TREE, first, second)
     for old, new in ((b"r" * 32, ROOTS[second]), (ROOTS[first], b"r" * 32)):
         with refused(Code.PROOF_INVALID):
-            verify_consistency(old, first, new, second, way)
+            verify_consistency(old, first, new, second, path)
     if first != second:
         with refused(Code.PROOF_INVALID):
-            verify_consistency(ROOTS[second], second, ROOTS[first], first, way)
+            verify_consistency(ROOTS[second], second, ROOTS[first], first, path)
         with refused(Code.PROOF_INVALID):
-            verify_consistency(ROOTS[first], second, ROOTS[second], second, way)
+            verify_consistency(ROOTS[first], second, ROOTS[second], second, path)
 
 
 CASES = [(0, 1), (0, 70), (69, 70), (63, 64), (64, 70), (36, 37)]
@@ -136,11 +136,11 @@ def flipped(raw: bytes) -> list[bytes]:
 @given(
     st.integers(-5, 2**70), st.integers(-5, 2**70), st.lists(st.binary(max_size=40), max_size=80)
 )
-def test_any_numbers_and_hashes_are_refused_by_name(one: int, other: int, way: list[bytes]):
+def test_any_numbers_and_hashes_are_refused_by_name(one: int, other: int, path: list[bytes]):
     with refused(Code.PROOF_INVALID):
-        verify_inclusion(b"r" * 32, one, other, b"leaf", way)
+        verify_inclusion(b"r" * 32, one, other, b"leaf", path)
     with refused(Code.PROOF_INVALID):
-        verify_consistency(b"r" * 32, one, b"s" * 32, other, way)
+        verify_consistency(b"r" * 32, one, b"s" * 32, other, path)
 
 
 @pytest.mark.parametrize("size", [1, 31, 33, 32 * MAX_HASHES + 32])

@@ -1,4 +1,4 @@
-"""Proofs of presence and absence: right ones are taken, all others are refused by name."""
+"""Proofs of presence and absence: valid ones are accepted, all others raise PROOF_INVALID."""
 
 import pytest
 from hypothesis import assume, given
@@ -133,9 +133,9 @@ def test_sizes_and_depths_are_bounded():
 
 def test_a_leaf_in_another_place_proves_no_absence():
     """Else any leaf of the tree would prove that any key is missing."""
-    shown = proven(TREE, b"7")
+    presented = proven(TREE, b"7")
     path, value_hash = path_of(b"7"), hash_value(THOUSAND[b"7"])
-    forged = StateProof(End.OTHER_LEAF, shown.siblings, (path, value_hash))
+    forged = StateProof(End.OTHER_LEAF, presented.siblings, (path, value_hash))
     for key in (b"7", b"8", b"missing"):
         with refused(Code.PROOF_INVALID, "key's way"):
             verify_absence(ROOT, key, forged)

@@ -80,13 +80,13 @@ def test_what_is_neither_stale_nor_replaced_is_the_tree(history: list[dict[bytes
 
 def reachable(tree: MemoryPages, branch: Branch, prefix: bytes) -> set[PageKey]:
     key = PageKey(branch.height, prefix)
-    found = {key}
+    matching = {key}
     for slot, below in enumerate(tree.pages[key].subtrees[16:]):
         if len(below) == BRANCH_SIZE:
-            found |= reachable(
+            matching |= reachable(
                 tree, Branch(below[:32], int.from_bytes(below[32:], "big")), prefix + b"%x" % slot
             )
-    return found
+    return matching
 
 
 @given(st.dictionaries(keys, values, min_size=1), st.randoms(use_true_random=False))

@@ -141,10 +141,10 @@ def test_both_runtimes_of_protobuf_take_the_same_transactions_for_well_formed():
     assert [line == "1" for line in other.stdout.split()] == here
 
 
-def messages(found: Descriptor, seen: dict[str, Descriptor]) -> dict[str, Descriptor]:
-    if found.full_name not in seen:
-        seen[found.full_name] = found
-        for field in found.fields:
+def messages(descriptor: Descriptor, seen: dict[str, Descriptor]) -> dict[str, Descriptor]:
+    if descriptor.full_name not in seen:
+        seen[descriptor.full_name] = descriptor
+        for field in descriptor.fields:
             if field.message_type is not None:
                 messages(field.message_type, seen)
     return seen
@@ -156,10 +156,10 @@ def test_every_library_writes_signed_messages_in_one_order():
     seen: dict[str, Descriptor] = {}
     for kind in SIGNED:
         messages(kind.DESCRIPTOR, seen)
-    for found in seen.values():
-        assert not found.GetOptions().map_entry
-        numbers = sorted(field.number for field in found.fields)
-        for oneof in found.oneofs:
+    for descriptor in seen.values():
+        assert not descriptor.GetOptions().map_entry
+        numbers = sorted(field.number for field in descriptor.fields)
+        for oneof in descriptor.oneofs:
             own = sorted(field.number for field in oneof.fields)
             start = numbers.index(own[0])
-            assert numbers[start : start + len(own)] == own, found.full_name
+            assert numbers[start : start + len(own)] == own, descriptor.full_name

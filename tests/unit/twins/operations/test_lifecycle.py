@@ -125,8 +125,8 @@ def test_a_relationship_is_there_once(chain: Chain):
     assert chain.outcome(relate("pump", "feeds", "tank")) == "RELATIONSHIP_EXISTS"
     assert chain.outcome(relate("pump", "fills", "tank")) == "COMMITTED"
     assert chain.outcome(relate("pump", "feeds", "pump")) == "COMMITTED"
-    found = [(r.name, r.target_id) for r in relationships(chain.state, PUMP)]
-    assert found == [("feeds", "pump"), ("feeds", "tank"), ("fills", "tank")]
+    edges = [(r.name, r.target_id) for r in relationships(chain.state, PUMP)]
+    assert edges == [("feeds", "pump"), ("feeds", "tank"), ("fills", "tank")]
     assert relationships(chain.state, TwinId("tank")) == ()
 
 
@@ -174,8 +174,8 @@ def test_what_is_written_says_where_it_came_from(chain: Chain):
     _, receipt = chain.append(chain.sign(create("z")), raw)
     authors = (UTILITY.identity, MAKER.identity)
     at_height_3 = (START_US + 9, 3, 1)
-    (found,) = properties(chain.state, PUMP)
-    assert found.origin == Origin(
+    (stored,) = properties(chain.state, PUMP)
+    assert stored.origin == Origin(
         TransactionId(receipt.transaction_id), authors, START_US - 5, *at_height_3
     )
     (related,) = relationships(chain.state, PUMP)

@@ -1,4 +1,4 @@
-"""Properties: set, delete, increment, and where they may stand."""
+"""Properties: set, delete, increment, and conflicts between paths."""
 
 import math
 from dataclasses import replace
@@ -45,8 +45,8 @@ def outcome(chain: Chain, *changes: PropertyChange) -> str:
 )
 def test_a_property_holds_the_value_it_was_set_to(chain: Chain, value: Any):
     assert outcome(chain, set_("x", value)) == "COMMITTED"
-    (found,) = properties(chain.state, PUMP)
-    assert encode(found.value) == encode(value)
+    (stored,) = properties(chain.state, PUMP)
+    assert encode(stored.value) == encode(value)
 
 
 def test_a_property_may_change_its_type_when_it_is_set(chain: Chain):
