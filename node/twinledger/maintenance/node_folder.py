@@ -112,7 +112,7 @@ def _founding_record(genesis: Genesis, node_id: str) -> Node:
     try:
         return _record(genesis.nodes, node_id)
     except LedgerError as error:
-        detail = f"{error.detail}; a newcomer names its join file besides: --join"
+        detail = f"{error.detail}; a node that joins later needs its join file: --join"
         raise LedgerError(error.code, detail) from error
 
 

@@ -56,7 +56,7 @@ async def check_removal(ledger: Ledger, planned: Plan) -> None:
                 command = f"twinledger consortium replace-node {silent[0]} join.json"
                 detail += f"; first start {silent[0]}, or have its member replace it: `{command}`"
             if able >= needed:
-                detail = f"height {certified + 1} waits to be certified, perhaps by whom it removes"
+                detail = f"height {certified + 1} waits to be certified, perhaps by that member"
             raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)
         await asyncio.sleep(_POLL_SECONDS)
 

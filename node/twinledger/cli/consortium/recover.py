@@ -323,7 +323,7 @@ def print_recovery(recovery: RecoveryFile, left: int) -> None:
             ("chain id", recovery.chain_id.hex()),
             ("opens epoch", recovery.epoch),
             ("goes on from height", recovery.fork.height),
-            ("may be lost", f"heights {lost[0]} to {lost[-1]}" if lost else "nothing is known of"),
+            ("may be lost", f"heights {lost[0]} to {lost[-1]}" if lost else "no known block"),
             ("signed by", ", ".join(recovery.signed_by) or "nobody"),
             ("must still sign", f"{left} members" if left else "nobody: it is complete"),
         ]

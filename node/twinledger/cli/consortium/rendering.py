@@ -176,7 +176,8 @@ def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
     if len(ordering) < after.ordering:
         warnings.append(
             f"{after.ordering} nodes must answer to order after this change, and {len(ordering)} "
-            "would: who leaves goes on ordering, and must run, until others are back or replaced."
+            "would: the leaving node goes on ordering, and must run, until others are back or "
+            "replaced."
         )
     return warnings
 

@@ -102,11 +102,11 @@ def _print_report(report: "Report") -> None:
     for note in report.notes:
         click.echo(f"Note: {note}")
     if report.sound:
-        click.echo("Everything is what the log and the genesis file make it.")
+        click.echo("Everything matches the log and the genesis file.")
         return
     first = report.findings.first
     if first is None or first.height is None:
-        click.echo("No block is wrong, but what lies beside them is:")
+        click.echo("No block is wrong, but other files or records are:")
     else:
         click.echo(f"The first wrong height is {first.height}: {first.record} {first.problem}.")
     for finding in report.findings.listed[:_PRINTED_MAX]:

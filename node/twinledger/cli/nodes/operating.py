@@ -150,7 +150,7 @@ def drain(undo: bool, as_json: bool, operated: Operated) -> None:
     elif undo:
         click.echo(f"{operated.name} takes writes.")
     else:
-        click.echo(f"{operated.name} takes no writes and has ended what it began: safe to stop.")
+        click.echo(f"{operated.name} takes no writes and has finished its work: safe to stop.")
 
 
 @click.command(

@@ -107,7 +107,7 @@ def _print_down(config: Path, error: LedgerError, as_json: bool) -> None:
         return
     click.echo("The node is down.")
     if last is None:
-        click.echo("It left no record of why: it never ran, or its end was sudden.")
+        click.echo("It left no record of why: it never ran, or it ended abruptly.")
         return
     click.echo(f"It stopped at {time_text(last['time_us'])}: {last['sentence']} [{last['code']}]")
     if last["next_step"]:

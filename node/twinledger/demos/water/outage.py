@@ -57,7 +57,7 @@ class Outage:
     """
 
     def __init__(self, devnet: Devnet, timeline: Timeline) -> None:
-        """Nothing happens before `kill_leader`."""
+        """Prepares the outage; nothing happens before `kill_leader`."""
         self._devnet = devnet
         self._timeline = timeline
         self.killed = ""

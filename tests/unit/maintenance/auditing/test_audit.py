@@ -203,7 +203,7 @@ def test_whatever_the_state_kept_it_is_the_same_chain(tmp_path: Path) -> None:
 
 
 def test_the_command_says_what_is_wrong_and_exits_65(run: Run, folder: Path) -> None:  # noqa: F811
-    assert "Everything is what" in run("node", "audit", folder).stdout
+    assert "Everything matches" in run("node", "audit", folder).stdout
     edit(folder, "chain", header_key(40), flipped(100))
     result = run("node", "audit", folder)
     assert result.exit_code == 65
