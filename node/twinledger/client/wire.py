@@ -14,15 +14,13 @@ from typing import Any, Final, ParamSpec, TypeAlias, TypeVar
 from google.protobuf.message import Message
 
 from twinledger.ledger import values
-from twinledger.ledger.canonical import MAX_DEPTH, Timestamp
+from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.v1 import value_pb2
 
-PropertyValue: TypeAlias = "bool | int | float | str | bytes | Timestamp | _Values | _Map | None"
+PropertyValue: TypeAlias = CanonicalValue
 """What is read."""
-_Values: TypeAlias = list[PropertyValue]
-_Map: TypeAlias = dict[str, PropertyValue]
 
 Value: TypeAlias = "_Plain | Sequence[Value] | Mapping[str, Value]"
 """What may be written."""

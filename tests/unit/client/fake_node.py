@@ -1,5 +1,5 @@
 # ruff: noqa: N802 - the methods are named and called as gRPC says
-"""Nodes that do as a test says: real gRPC servers on real sockets, and a ledger that is a list.
+"""Scriptable nodes: real gRPC servers on real sockets, over a ledger that is a list.
 
 A `FakeLedger` is what the nodes of one consortium agree on; a `FakeNode` serves it. A test puts
 `Refusal`s, `Loss`es and `Silence`s before a node's usual answers; each is used once, in order.
@@ -177,9 +177,11 @@ class FakeNode(
 ):
     """Serves a fake ledger at an address of its own, from when it is made until `stop`."""
 
-    def __init__(self, ledger: FakeLedger | None = None, shown: Sequence[Credential] = ()) -> None:
+    def __init__(
+        self, ledger: FakeLedger | None = None, credentials: Sequence[Credential] = ()
+    ) -> None:
         self.ledger = ledger or FakeLedger()
-        self.shown = shown
+        self.credentials = credentials
         self.ledger.nodes.append(self)
         self.name = f"node-{len(self.ledger.nodes)}"
         self.steps: deque[Step] = deque()
@@ -211,10 +213,10 @@ class FakeNode(
         add_TwinServiceServicer_to_server(self, self._server)
         add_ConsortiumServiceServicer_to_server(self, self._server)
         add_OperatorServiceServicer_to_server(self, self._server)
-        if shown:
-            pairs = [(each.key, to_pem(each.certificate)) for each in shown]
-            credentials = grpc.ssl_server_credentials(pairs)
-            port = self._server.add_secure_port("127.0.0.1:0", credentials)
+        if credentials:
+            pairs = [(each.key, to_pem(each.certificate)) for each in credentials]
+            tls = grpc.ssl_server_credentials(pairs)
+            port = self._server.add_secure_port("127.0.0.1:0", tls)
         else:
             port = self._server.add_insecure_port("127.0.0.1:0")
         self.address = f"127.0.0.1:{port}"
@@ -449,7 +451,7 @@ class FakeNode(
         for node in self.ledger.nodes:
             member = response.members.add(name=f"member-{node.name}")
             record = member.nodes.add(node_id=node.name, client_address=node.address, voter=True)
-            for each in reversed(node.shown):
+            for each in reversed(node.credentials):
                 record.certificates.add(der=each.certificate, valid_until_us=1)
         response.members.add(name="member-without-node")
         return response

@@ -1,5 +1,5 @@
 # ruff: noqa: N802 - the method is named and called as gRPC says
-"""A fake node that proves what a chain in memory holds, or says what a test puts in its mouth."""
+"""A fake node that proves an in-memory chain, or returns the answers that a test supplies."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -29,12 +29,12 @@ class ProvingNode(FakeNode):
     """
 
     def __init__(
-        self, world: World, ledger: FakeLedger | None = None, shown: Sequence[Credential] = ()
+        self, world: World, ledger: FakeLedger | None = None, credentials: Sequence[Credential] = ()
     ) -> None:
         self.world = world
         self.lie: Lie = lambda _: None
         self.asked: list[pb.ProveRequest] = []
-        super().__init__(ledger or FakeLedger(world.genesis.chain_id), shown)
+        super().__init__(ledger or FakeLedger(world.genesis.chain_id), credentials)
 
     def Prove(self, request: Any, context: Any) -> Any:
         self.enter(context)

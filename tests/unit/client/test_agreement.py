@@ -1,4 +1,4 @@
-"""What is not certified is believed when more nodes say it than may lie."""
+"""Uncertified state is accepted when more than f members report it."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -28,7 +28,7 @@ from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.ledger.errors import Code, LedgerError
 
-Told = tuple[int, str]
+Reply = tuple[int, str]
 
 
 @pytest.fixture(autouse=True)
@@ -46,19 +46,19 @@ async def session_of(count: int) -> AsyncIterator[Session]:
         await session.nodes.close()
 
 
-async def answer(*told: Told | None, seen: int = 0) -> ReportedAnswer[str]:
+async def answer(*replies: Reply | None, seen: int = 0) -> ReportedAnswer[str]:
     """What comes of these heights and answers, one of each node; None of one that is silent."""
 
-    async def read(node: RemoteNode, _: float) -> Told:
-        said = told[int(node.endpoint.node_id[1:]) - 1]
-        if said is None:
+    async def read(node: RemoteNode, _: float) -> Reply:
+        reply = replies[int(node.endpoint.node_id[1:]) - 1]
+        if reply is None:
             raise LedgerError(Code.CONNECTION_LOST, node.address)
-        return said
+        return reply
 
-    async with session_of(len(told)) as session:
+    async with session_of(len(replies)) as session:
         if seen:
             session.seen.claim(seen, session.nodes.endpoints[0])
-        return await agreed(session, len(told), read)
+        return await agreed(session, len(replies), read)
 
 
 def test_more_must_say_the_same_than_may_lie():
@@ -67,20 +67,20 @@ def test_more_must_say_the_same_than_may_lie():
 
 @looped
 async def test_a_node_that_says_something_else_is_not_believed() -> None:
-    found = await answer((9, "false"), (5, "true"), (6, "true"), None, None)
-    assert found == ReportedAnswer("true", 5, ("n2", "n3"))
+    result = await answer((9, "false"), (5, "true"), (6, "true"), None, None)
+    assert result == ReportedAnswer("true", 5, ("n2", "n3"))
 
 
 @looped
 async def test_the_newest_of_two_states_counts_when_nodes_are_apart() -> None:
-    found = await answer((7, "old"), (7, "old"), (8, "new"), (8, "new"), None)
-    assert (found.answer, found.height) == ("new", 8)
+    result = await answer((7, "old"), (7, "old"), (8, "new"), (8, "new"), None)
+    assert (result.answer, result.height) == ("new", 8)
 
 
 @looped
 async def test_a_liar_makes_no_old_state_look_newer() -> None:
-    found = await answer((99, "old"), (7, "old"), (8, "new"), (8, "new"))
-    assert (found.answer, found.height) == ("new", 8)
+    result = await answer((99, "old"), (7, "old"), (8, "new"), (8, "new"))
+    assert (result.answer, result.height) == ("new", 8)
 
 
 @looped
@@ -99,7 +99,7 @@ async def test_what_lies_behind_the_clients_own_write_is_no_answer() -> None:
 
 @looped
 async def test_an_answer_need_not_include_what_the_client_wrote_since_it_asked() -> None:
-    async def read(node: RemoteNode, _: float) -> Told:
+    async def read(node: RemoteNode, _: float) -> Reply:
         session.seen.claim(6, node.endpoint)
         return 5, "true"
 
@@ -159,7 +159,7 @@ async def test_a_silent_node_is_waited_for_once_however_many_certificates_it_has
 ) -> None:
     clock, waited = put_into(attempts, monkeypatch), list[float]()
 
-    async def silent(node: RemoteNode, seconds: float) -> Told:
+    async def silent(node: RemoteNode, seconds: float) -> Reply:
         waited.append(seconds)
         clock.put_forward(seconds)
         raise LedgerError(Code.CONNECTION_LOST, node.address)

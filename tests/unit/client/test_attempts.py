@@ -1,4 +1,4 @@
-"""What is said of a request that no node could serve, without a node or a wait."""
+"""The error of a request that no node could serve; tested without nodes or waiting."""
 
 import pytest
 
@@ -48,13 +48,13 @@ async def test_a_node_that_says_to_come_after_the_deadline_is_not_asked_again(
 
 
 @pytest.mark.parametrize(
-    ("answers", "told"),
+    ("answers", "expected"),
     [(refusing(1), "try 1"), ([], "Deadline Exceeded")],
     ids=["second", "first"],
 )
 @looped
 async def test_a_try_that_the_deadline_cut_off_leaves_the_last_answer_standing(
-    answers: list[LedgerError], told: str, monkeypatch: pytest.MonkeyPatch
+    answers: list[LedgerError], expected: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = put_into(attempts, monkeypatch)
-    assert (await outcome(tries(), list(answers), now)).detail == told
+    assert (await outcome(tries(), list(answers), now)).detail == expected

@@ -1,4 +1,4 @@
-"""How patient a connection is."""
+"""The timeouts of a connection."""
 
 import asyncio
 import socket

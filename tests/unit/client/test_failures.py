@@ -27,7 +27,7 @@ ADDRESS = "127.0.0.1:7001"
 
 
 @pytest.mark.parametrize(
-    ("status", "said", "code"),
+    ("status", "details", "code"),
     [
         (grpc.StatusCode.UNIMPLEMENTED, "no such method", Code.BAD_REQUEST),
         (grpc.StatusCode.PERMISSION_DENIED, "a proxy's word", Code.BAD_REQUEST),
@@ -38,12 +38,12 @@ ADDRESS = "127.0.0.1:7001"
     ],
 )
 def test_a_status_that_is_not_of_our_nodes_becomes_an_error_of_ours(
-    status: grpc.StatusCode, said: str, code: Code
+    status: grpc.StatusCode, details: str, code: Code
 ) -> None:
     empty = grpc.aio.Metadata()
-    failure = from_rpc(grpc.aio.AioRpcError(status, empty, empty, said, None), ADDRESS)
+    failure = from_rpc(grpc.aio.AioRpcError(status, empty, empty, details, None), ADDRESS)
     assert failure.code is code
-    assert failure.detail == f"{ADDRESS}: {said}"
+    assert failure.detail == f"{ADDRESS}: {details}"
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Which node a client begins with: the one that somebody chose, else the nearest that answers."""
+"""A client's first node is the one the user chose, or else the nearest that answers."""
 
 import socket
 from collections.abc import Iterator
@@ -44,12 +44,12 @@ async def first(addresses: str | tuple[()], trusted: Profile) -> str:
         return ledger._session.nodes.current.endpoint.node_id
 
 
-@pytest.mark.parametrize("place", range(5))
+@pytest.mark.parametrize("position", range(5))
 @looped
-async def test_a_client_begins_with_the_node_that_answers_first(node, far, place) -> None:
+async def test_a_client_begins_with_the_node_that_answers_first(node, far, position) -> None:
     addresses = [address(far)] * 4
-    addresses.insert(place, node.address)
-    assert await first((), profile(*addresses)) == f"node-{place + 1}"
+    addresses.insert(position, node.address)
+    assert await first((), profile(*addresses)) == f"node-{position + 1}"
 
 
 @looped
@@ -129,14 +129,22 @@ async def test_a_client_goes_back_to_its_first_node_and_each_time_later(nodes: N
 
 
 def test_a_node_keeps_its_position_when_it_changes_its_certificate_or_address() -> None:
-    def way(node: str, certificate: bytes = b"old", port: int = 1) -> Endpoint:
+    def endpoint(node: str, certificate: bytes = b"old", port: int = 1) -> Endpoint:
         return Endpoint(f"{node}:{port}", certificate, node)
 
-    known = Known([way("own"), way("far"), way("farther")], ReadTokens(None))
-    known.follow([way("far"), way("farther"), way("new"), way("own", b"new"), way("own")])
+    known = Known([endpoint("own"), endpoint("far"), endpoint("farther")], ReadTokens(None))
+    known.follow(
+        [
+            endpoint("far"),
+            endpoint("farther"),
+            endpoint("new"),
+            endpoint("own", b"new"),
+            endpoint("own"),
+        ]
+    )
     assert list(known.endpoints) == [
-        *(way("own"), way("own", b"new")),
-        *(way("far"), way("farther"), way("new")),
+        *(endpoint("own"), endpoint("own", b"new")),
+        *(endpoint("far"), endpoint("farther"), endpoint("new")),
     ]
-    known.follow([way("new"), way("far"), way("own", b"new", 2)])
-    assert list(known.endpoints) == [way("own", b"new", 2), way("far"), way("new")]
+    known.follow([endpoint("new"), endpoint("far"), endpoint("own", b"new", 2)])
+    assert list(known.endpoints) == [endpoint("own", b"new", 2), endpoint("far"), endpoint("new")]

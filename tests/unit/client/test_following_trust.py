@@ -1,4 +1,4 @@
-"""Whom a profile trusts moves on with what certified heads commit to, and with nothing else."""
+"""A profile's trusted nodes follow certified heads, and nothing else."""
 
 from collections.abc import Callable, Iterator
 from copy import deepcopy
@@ -27,11 +27,11 @@ UNTIL_US = 2 * START_US
 
 def rotate(world: World, address: str, *certificates: bytes) -> None:
     """A block in which maker's node gets an address and certificates."""
-    found = world.consortium.member(MemberName("maker"))
-    assert found is not None
-    shown = tuple(NodeCertificate(der, UNTIL_US) for der in certificates)
-    record = replace(found.nodes[0], client_address=address, certificates=shown)
-    world.write_consortium(world.consortium.with_member(replace(found, nodes=(record,))))
+    member = world.consortium.member(MemberName("maker"))
+    assert member is not None
+    records = tuple(NodeCertificate(der, UNTIL_US) for der in certificates)
+    record = replace(member.nodes[0], client_address=address, certificates=records)
+    world.write_consortium(world.consortium.with_member(replace(member, nodes=(record,))))
 
 
 def join(world: World, name: str, port: int) -> None:
@@ -67,7 +67,7 @@ class Case:
 def case(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Case]:
     monkeypatch.setattr(light_client, "FRESH_SECONDS", 0.0)
     own, world = credential("maker-1"), World()
-    node = ProvingNode(world, shown=[own])
+    node = ProvingNode(world, credentials=[own])
     rotate(world, node.address, own.certificate)
     made = Case(node, own, tmp_path / "profile.toml")
     record = TrustedNode("maker-1", node.address, "127.0.0.1:1", (own.certificate,))
@@ -113,7 +113,7 @@ async def test_a_client_that_is_open_follows_with_its_reads(case: Case) -> None:
 
 @looped
 async def test_what_a_node_merely_says_of_the_nodes_is_never_followed(case: Case) -> None:
-    evil = FakeNode(case.node.ledger, shown=[credential("evil")])
+    evil = FakeNode(case.node.ledger, credentials=[credential("evil")])
     try:
         case.node.lie = lambda _: pb.ProveResponse()
         before = case.path.read_bytes()

@@ -53,7 +53,7 @@ def test_the_secret_does_not_show(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "expected"),
     [
         ({"public_key": "00" * 32}, "not that of its private key"),
         ({"private_key": "zz"}, "key file"),
@@ -67,11 +67,11 @@ def test_the_secret_does_not_show(tmp_path: Path) -> None:
     ],
 )
 def test_a_key_file_that_is_wrong_is_refused(
-    tmp_path: Path, change: dict[str, object], said: str
+    tmp_path: Path, change: dict[str, object], expected: str
 ) -> None:
     _, path = saved(tmp_path)
     path.write_text(json.dumps({**json.loads(path.read_text()), **change}))
-    with pytest.raises(LedgerError, match=said) as raised:
+    with pytest.raises(LedgerError, match=expected) as raised:
         Identity.load(path)
     assert raised.value.code is Code.CONFIG_INVALID
 

@@ -1,4 +1,4 @@
-"""What a client signs is valid by the ledger's time, which may be ahead of every clock."""
+"""A new transaction is valid by the ledger's time, which may be ahead of every clock."""
 
 import time
 from collections.abc import Iterator
@@ -83,15 +83,17 @@ async def test_one_node_does_not_say_what_time_it_is_where_nothing_is_certified(
     monkeypatch.setattr(connecting, "LATE_SECONDS", GIVE_UP_SECONDS)
     clock.put_into(ledger_time, monkeypatch)
     block_time_us = time.time_ns() // 1000 + 3600 * SECOND_US
-    shown = [credential(f"node-{number}") for number in range(3)]
-    made = [FakeNode(FakeLedger(), [each]) for each in shown]
+    credentials = [credential(f"node-{number}") for number in range(3)]
+    made = [FakeNode(FakeLedger(), [each]) for each in credentials]
     for node in made:
         node.ledger.block_time_us = block_time_us
     for liar in liars:
         made[liar].ledger.block_time_us += YEAR_US
         made[liar].ledger.limits = replace(DEFAULT_LIMITS, max_lifetime_us=SECOND_US)
     trusted = tuple(
-        TrustedNode(f"node-{number}", node.address, "127.0.0.1:1", (shown[number].certificate,))
+        TrustedNode(
+            f"node-{number}", node.address, "127.0.0.1:1", (credentials[number].certificate,)
+        )
         for number, node in enumerate(made)
     )
     profile = Profile(CHAIN_ID, trusted, first_node="node-0")

@@ -1,4 +1,4 @@
-"""A client that has seen a head goes on from it, in its next process too, and never back."""
+"""A client continues from its newest head, also after a restart, and never goes back."""
 
 from collections.abc import Callable, Iterator
 from copy import deepcopy
@@ -293,9 +293,9 @@ def test_the_file_keeps_the_newer_head_whoever_writes_last(tmp_path: Path) -> No
     assert file.load(grown().genesis.chain_id) is None
     for size, kept in ((4, 4), (9, 9), (7, 9), (9, 9), (SIZE, SIZE)):
         file.save(*proof(size))
-        found = file.load(grown().genesis.chain_id)
-        assert found is not None
-        assert found.size == kept
+        loaded = file.load(grown().genesis.chain_id)
+        assert loaded is not None
+        assert loaded.size == kept
 
 
 def test_of_two_who_write_at_once_the_newer_head_is_kept(tmp_path: Path, monkeypatch) -> None:
@@ -312,9 +312,9 @@ def test_of_two_who_write_at_once_the_newer_head_is_kept(tmp_path: Path, monkeyp
     monkeypatch.setattr(head_file_module, "replace_file", meanwhile)
     file.save(*proof(4))
     newer.join()
-    found = file.load(grown().genesis.chain_id)
-    assert found is not None
-    assert found.size == 9
+    loaded = file.load(grown().genesis.chain_id)
+    assert loaded is not None
+    assert loaded.size == 9
 
 
 def test_a_write_that_is_cut_short_leaves_the_old_file_whole(tmp_path, monkeypatch) -> None:

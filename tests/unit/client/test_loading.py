@@ -1,4 +1,4 @@
-"""What is loaded at a start is paid for at every start: the SDK's names come when asked for."""
+"""Imports cost start-up time, so the SDK's names are loaded on first use."""
 
 import ast
 import subprocess
@@ -25,13 +25,13 @@ def imports_that_type_checkers_see() -> list[tuple[str, str]]:
     tree = ast.parse(
         Path(twinledger.client.__file__).with_suffix(".pyi").read_text(encoding="utf-8")
     )
-    found = [
+    imports = [
         (node.module or "", alias.name)
         for node in ast.walk(tree)
         if isinstance(node, ast.ImportFrom)
         for alias in node.names
     ]
-    return [(module, name) for module, name in found if module.startswith("twinledger.")]
+    return [(module, name) for module, name in imports if module.startswith("twinledger.")]
 
 
 def test_every_public_name_is_what_type_checkers_take_it_for():

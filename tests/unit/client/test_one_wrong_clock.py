@@ -1,4 +1,4 @@
-"""One node refuses every call, for its clock or for what it does not know yet: others are asked."""
+"""When one node refuses every call, because of its clock or its lag, others are asked."""
 
 import logging
 from collections.abc import Callable, Iterator

@@ -1,4 +1,4 @@
-"""Whom a client trusts: over TLS with exactly the certificates of its profile, and nobody else."""
+"""A client connects over TLS only to nodes that present the certificates of its profile."""
 
 from collections.abc import Callable, Iterator
 
@@ -20,8 +20,8 @@ def serve() -> Iterator[Serve]:
     """Starts fake nodes that show certificates; the first is the one shown to whoever asks none."""
     ledger, made = FakeLedger(), list[FakeNode]()
 
-    def start(*shown: Credential) -> FakeNode:
-        made.append(FakeNode(ledger, shown))
+    def start(*credentials: Credential) -> FakeNode:
+        made.append(FakeNode(ledger, credentials))
         return made[-1]
 
     yield start
@@ -118,9 +118,9 @@ async def test_a_wrong_node_is_passed_over_while_a_right_one_answers(serve):
 @pytest.mark.parametrize("known", ["old", "new"])
 @looped
 async def test_a_node_that_changes_its_certificate_is_found_by_either(serve, known):
-    shown = {"new": credential("node-1"), "old": credential("node-1")}
-    node = serve(shown["new"], shown["old"])
-    async with connect(profile=trusting(node, shown[known].certificate)) as ledger:
+    credentials = {"new": credential("node-1"), "old": credential("node-1")}
+    node = serve(credentials["new"], credentials["old"])
+    async with connect(profile=trusting(node, credentials[known].certificate)) as ledger:
         assert ledger.chain_id == CHAIN_ID
 
 

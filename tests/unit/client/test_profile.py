@@ -1,4 +1,4 @@
-"""The file that says whom a client trusts."""
+"""The profile: the file that lists the nodes that a client trusts."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -65,7 +65,7 @@ def test_a_profile_names_its_first_node_until_that_is_gone(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "expected"),
     [
         ("", "chain_id"),
         ("chain_id = 5", "chain_id"),
@@ -87,8 +87,8 @@ def test_a_profile_names_its_first_node_until_that_is_gone(tmp_path):
         ("chain_id = [", "profile.toml"),
     ],
 )
-def test_what_is_wrong_with_a_profile_is_named(tmp_path, text, said):
-    assert said in fault(tmp_path, text)
+def test_what_is_wrong_with_a_profile_is_named(tmp_path, text, expected):
+    assert expected in fault(tmp_path, text)
 
 
 def test_a_profile_that_is_not_there_is_named(tmp_path):

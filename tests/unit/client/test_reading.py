@@ -145,8 +145,8 @@ async def test_identities_are_listed(node: FakeNode) -> None:
     )
     node.identities.append(record)
     async with connect(node.address, insecure=True, verify=False) as ledger:
-        (found,) = [identity async for identity in ledger.identities.list()]
-    assert (found.identity, found.role, found.revoked) == ("utility/gateway", Role.DEVICE, True)
+        (listed,) = [identity async for identity in ledger.identities.list()]
+    assert (listed.identity, listed.role, listed.revoked) == ("utility/gateway", Role.DEVICE, True)
 
 
 @pytest.mark.parametrize("height", [-1, -(2**70)])

@@ -1,5 +1,5 @@
 # ruff: noqa: N802 - the methods are named and called as gRPC says
-"""How many answers a client waits for, one after the other: what distance costs it."""
+"""The number of sequential round trips that each call needs."""
 
 import asyncio
 import threading

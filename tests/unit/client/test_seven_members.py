@@ -1,4 +1,4 @@
-"""Of seven members two may be wrong or lie, so it takes three to be believed."""
+"""Of seven members two may be wrong or lie, so three must agree."""
 
 from types import SimpleNamespace
 from typing import Any, cast

@@ -1,4 +1,4 @@
-"""Streams of updates and blocks are taken up again where they broke: no gap, nothing twice."""
+"""Streams of updates and blocks resume where they broke, without gaps or repetitions."""
 
 import asyncio
 from contextlib import aclosing

@@ -220,16 +220,16 @@ async def test_a_source_that_fails_raises_once_the_outcomes_before_it_are_there(
             yield update
         raise LedgerError(Code.BAD_REQUEST, "line 4")
 
-    found: list[int] = []
+    positions: list[int] = []
 
     async def take_all(ledger: Ledger) -> None:
         async for outcome in ledger.submit_many(source()):
-            found.append(outcome.position)  # noqa: PERF401 - kept when the source raises
+            positions.append(outcome.position)  # noqa: PERF401 - kept when the source raises
 
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
         with pytest.raises(LedgerError, match="line 4"):
             await take_all(ledger)
-    assert sorted(found) == [0, 1, 2]
+    assert sorted(positions) == [0, 1, 2]
 
 
 @looped

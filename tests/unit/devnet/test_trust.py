@@ -21,7 +21,7 @@ OWN = credential("maker-1")
 
 @pytest.fixture
 def node() -> Iterator[ProvingNode]:
-    made = ProvingNode(World(), shown=[OWN])
+    made = ProvingNode(World(), credentials=[OWN])
     rotate(made.world, made.address, OWN.certificate)
     yield made
     made.stop()

@@ -1,6 +1,6 @@
 """Detects that a recovery cut off the head that this client trusts.
 
-A node cannot detect this: it is told only the head's size, and answers from its own history. So
+A node cannot detect this: it receives only the head's size, and answers from its own history. So
 when a node's history does not extend the trusted head, the client has the node prove its newest
 head from genesis, and checks whether a quorum of the members opened an epoch that forks below the
 trusted head. The client reports this and never switches to the new epoch by itself: it does not
