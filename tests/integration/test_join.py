@@ -41,7 +41,7 @@ def until(holds: Callable[[], bool], what: str) -> None:
 def voters(devnet: Path) -> dict[str, bool]:
     """Every node that the ledger has, and whether it votes."""
     shown = run("consortium", "show", "--devnet", devnet)
-    return {n["id"]: n["voter"] for member in shown["members"] for n in member["nodes"]}
+    return {n["node_id"]: n["voter"] for member in shown["members"] for n in member["nodes"]}
 
 
 def still_orders(devnet: Path, node: str) -> bool:

@@ -48,7 +48,9 @@ def _mend(devnet: Path) -> None:
     deadline = time.monotonic() + 90
     while not (shown := said("show"))["basis"]["certified"]:
         assert time.monotonic() < deadline, shown
-    assert {node["id"] for member in shown["members"] for node in member["nodes"]} >= {"insurer-2"}
+    assert {node["node_id"] for member in shown["members"] for node in member["nodes"]} >= {
+        "insurer-2"
+    }
 
 
 async def _propose(layout: Layout) -> None:

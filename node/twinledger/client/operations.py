@@ -1,7 +1,7 @@
-"""Builds operations: what a transaction asks the ledger to do.
+"""Builders for the operations on twins, policies, identities and the consortium.
 
 Each function returns one `Operation` of the wire contract; `ledger.submit(*operations)` makes
-several succeed or fail together.
+several succeed or fail together. `from_json` reads any operation from its JSON form.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -48,7 +48,7 @@ def delete_property(path: str, section: Section = Section.REPORTED) -> Change:
 
 @checked
 def increment_property(path: str, amount: float, section: Section = Section.REPORTED) -> Change:
-    """Adds to an int or a double; the amount has the property's type."""
+    """Adds to an int or a double; the amount must have the property's type."""
     return Change(path=path, section=_SECTIONS[section], increment=to_message(amount))
 
 
@@ -58,7 +58,7 @@ def changes_of(
     delete: Iterable[str] = (),
     increment: Mapping[str, float] | None = None,
 ) -> list[Change]:
-    """The usual changes in their usual order: deletions, values, increments, desired values."""
+    """Returns changes in the standard order: deletions, values, increments, desired values."""
     return [
         *(delete_property(path) for path in delete),
         *(set_property(path, value) for path, value in (reported or {}).items()),
@@ -78,7 +78,7 @@ def create_twin(
     """Creates a twin, owned by the member of the transaction's first author."""
     return Operation(
         create_twin=operation_pb2.CreateTwin(
-            twin_id=twin_id, model=model, changes=changes, observed_at_us=_optional(observed_at)
+            twin_id=twin_id, model=model, changes=changes, observed_at_us=_optional_us(observed_at)
         )
     )
 
@@ -97,7 +97,7 @@ def update_twin(
             twin_id=twin_id,
             changes=changes,
             expected_version=expected_version,
-            observed_at_us=_optional(observed_at),
+            observed_at_us=_optional_us(observed_at),
         )
     )
 
@@ -118,7 +118,7 @@ def relate(
             name=name,
             target_id=target_id,
             expected_version=expected_version,
-            observed_at_us=_optional(observed_at),
+            observed_at_us=_optional_us(observed_at),
         )
     )
 
@@ -139,7 +139,7 @@ def unrelate(
             name=name,
             target_id=target_id,
             expected_version=expected_version,
-            observed_at_us=_optional(observed_at),
+            observed_at_us=_optional_us(observed_at),
         )
     )
 
@@ -152,13 +152,13 @@ def retire_twin(
     expected_version: int | None = None,
     observed_at: datetime | int | None = None,
 ) -> Operation:
-    """Ends a twin's life; it can be read for ever and never changed again."""
+    """Retires a twin: it stays readable for ever, but its properties can no longer change."""
     return Operation(
         retire_twin=operation_pb2.RetireTwin(
             twin_id=twin_id,
             successor_id=successor,
             expected_version=expected_version,
-            observed_at_us=_optional(observed_at),
+            observed_at_us=_optional_us(observed_at),
         )
     )
 
@@ -172,13 +172,13 @@ def rule(
     effect: Effect = Effect.GRANT,
     expires_at: datetime | int | None = None,
 ) -> access_pb2.AccessRule:
-    """A rule: gives permissions to a subject at and below a path, or takes them away."""
+    """Returns a rule that grants or revokes a subject's permissions at and below a path."""
     return access_pb2.AccessRule(
         path=path,
         subject=subject,
         effect=access_pb2.Effect.ValueType(effect),
-        permissions=_numbers(permissions),
-        expires_at_us=_optional(expires_at),
+        permissions=_permission_numbers(permissions),
+        expires_at_us=_optional_us(expires_at),
     )
 
 
@@ -191,13 +191,13 @@ def sign_off(
     path: str = "",
     expires_at: datetime | int | None = None,
 ) -> access_pb2.SignOff:
-    """A sign-off: so many of the parties must sign what is done at and below a path."""
+    """Returns a sign-off: `required` of the parties must sign changes at and below a path."""
     return access_pb2.SignOff(
         path=path,
-        permissions=_numbers(permissions),
+        permissions=_permission_numbers(permissions),
         required=required,
         parties=parties,
-        expires_at_us=_optional(expires_at),
+        expires_at_us=_optional_us(expires_at),
     )
 
 
@@ -205,7 +205,7 @@ def sign_off(
 def put_rule(
     twin_id: str, rule: access_pb2.AccessRule, *, expected_version: int | None = None
 ) -> Operation:
-    """Puts a rule into a twin's policy, in place of one with its path, subject and effect."""
+    """Adds a rule to a twin's policy, replacing any with the same path, subject and effect."""
     return Operation(
         put_access_rule=operation_pb2.PutAccessRule(
             twin_id=twin_id, rule=rule, expected_version=expected_version
@@ -222,7 +222,7 @@ def delete_rule(
     effect: Effect = Effect.GRANT,
     expected_version: int | None = None,
 ) -> Operation:
-    """Takes a rule out of a twin's policy."""
+    """Removes a rule from a twin's policy."""
     return Operation(
         delete_access_rule=operation_pb2.DeleteAccessRule(
             twin_id=twin_id,
@@ -250,7 +250,7 @@ def put_sign_off(
 def delete_sign_off(
     twin_id: str, *, path: str = "", expected_version: int | None = None
 ) -> Operation:
-    """Demands them no more."""
+    """Removes the sign-off at a path."""
     return Operation(
         delete_sign_off=operation_pb2.DeleteSignOff(
             twin_id=twin_id, path=path, expected_version=expected_version
@@ -262,7 +262,7 @@ def delete_sign_off(
 def transfer_twin(
     twin_id: str, new_owner: str, *, expected_version: int | None = None
 ) -> Operation:
-    """Hands a twin over to another member, of which an admin or operator must sign too."""
+    """Transfers a twin to another member. An admin or operator of that member must sign too."""
     return Operation(
         transfer_twin=operation_pb2.TransferTwin(
             twin_id=twin_id, new_owner=new_owner, expected_version=expected_version
@@ -270,7 +270,7 @@ def transfer_twin(
     )
 
 
-def _numbers(permissions: Iterable[Permission]) -> list[access_pb2.Permission.ValueType]:
+def _permission_numbers(permissions: Iterable[Permission]) -> list[access_pb2.Permission.ValueType]:
     return [
         access_pb2.Permission.Value(f"PERMISSION_{each.name}")
         for permission in permissions
@@ -291,9 +291,9 @@ def admit_identity(
 ) -> Operation:
     """Admits an identity (member/name) of the author's own member.
 
-    It may sign from the block time `valid_from` on and until before `valid_until`; 0 sets no bound,
-    and an admin has none. An admin needs an endorsement, which `Identities.admit` makes, and the
-    proof that its key is its own: `Identity.key_proof`.
+    It may sign from the block time `valid_from` up to, but not including, `valid_until`. 0 sets no
+    bound, and an admin cannot have one. An admin also needs an endorsement, which
+    `Identities.admit` makes, and the proof that it holds its key: `Identity.key_proof`.
     """
     message = operation_pb2.AdmitIdentity(
         identity=identity,
@@ -322,7 +322,8 @@ def rotate_key(
 ) -> Operation:
     """Gives an identity another Ed25519 key, 32 bytes.
 
-    An admin's is endorsed by `Identities.rotate`, and needs its `Identity.key_proof`.
+    An admin's new key needs an endorsement, which `Identities.rotate` makes, and its
+    `Identity.key_proof`.
     """
     message = operation_pb2.RotateKey(
         identity=identity,
@@ -335,7 +336,7 @@ def rotate_key(
 
 @checked
 def propose(ground: bytes, change: ProposedChange) -> Operation:
-    """Proposes a change on the ground that its plan was made on, and approves it."""
+    """Proposes and approves a change; `ground` is the hash of the state that its plan assumes."""
     message = governance_pb2.Propose(ground=ground)
     match change:
         case AdmitMember(join_file):
@@ -343,27 +344,27 @@ def propose(ground: bytes, change: ProposedChange) -> Operation:
         case RemoveMember(member):
             message.remove_member.member = member
         case ChangeRules(rules, limits):
-            message.change_rules.rules.extend(_values(rules))
-            message.change_rules.limits.extend(_values(limits))
+            message.change_rules.rules.extend(_rule_values(rules))
+            message.change_rules.limits.extend(_rule_values(limits))
         case ChangeProtocol(version, activation_height):
             message.change_protocol.version = version
             message.change_protocol.activation_height = activation_height
     return Operation(propose=message)
 
 
-def _values(numbers: Iterable[tuple[str, int]]) -> list[governance_pb2.RuleValue]:
+def _rule_values(numbers: Iterable[tuple[str, int]]) -> list[governance_pb2.RuleValue]:
     return [governance_pb2.RuleValue(name=name, value=value) for name, value in numbers]
 
 
 @checked
 def vote(proposal: int, plan: bytes, *, approve: bool) -> Operation:
-    """Votes on a proposal for the author's member; `plan` is the hash of what it says."""
+    """Votes on a proposal for the author's member; `plan` is the hash of the proposal's plan."""
     return Operation(vote=governance_pb2.Vote(proposal=proposal, plan=plan, approve=approve))
 
 
 @checked
 def withdraw(proposal: int) -> Operation:
-    """Takes back a proposal of the author's member."""
+    """Withdraws a proposal of the author's member."""
     return Operation(withdraw=governance_pb2.Withdraw(proposal=proposal))
 
 
@@ -388,12 +389,12 @@ def update_node(
         peer_address: Where other nodes reach it, host:port.
         client_address: Where clients reach it, host:port.
         witness_key: The key it cosigns heads with, 32 bytes.
-        log_key: The key of the log's own line, 32 bytes.
-        add_certificate: DER, and until when it counts in microseconds since 1970.
-        remove_certificate: The SHA-256 of a DER, 32 bytes.
-        endorsement: Of the new witness key; `Ledger.endorse` makes it.
-        witness_key_proof: That key's own signature under the node's id: `key_proof.prove_key`.
-        log_key_proof: The same of the new log key.
+        log_key: The key that signs the log's own line of a head, 32 bytes.
+        add_certificate: The DER and the end of its validity, in microseconds since 1970.
+        remove_certificate: The SHA-256 of the certificate's DER, 32 bytes.
+        endorsement: The endorsement of the new witness key, made by `Ledger.endorse`.
+        witness_key_proof: That key's own signature over the node's id, made by `prove_key`.
+        log_key_proof: The same for the new log key.
     """
     message = governance_pb2.UpdateNode(
         node_id=node_id,
@@ -415,10 +416,10 @@ def update_node(
 def replace_node(
     node_id: str, join_file: bytes, endorsement: KeyEndorsement | None = None
 ) -> Operation:
-    """Puts the node of a join file in the place of another of the author's member.
+    """Replaces a node of the author's member with the node of a join file.
 
     `Ledger.endorse` makes the endorsement of the new node's witness key. Only a node that never
-    voted can be replaced without.
+    voted can be replaced without one.
     """
     message = governance_pb2.ReplaceNode(
         node_id=node_id, join_file=join_file, endorsement=_endorsement(endorsement)
@@ -428,17 +429,17 @@ def replace_node(
 
 @checked
 def bring_node(join_file: bytes) -> Operation:
-    """Gives the node of a join file to the author's member, which has none."""
+    """Adds the node of a join file to the author's member, which must have no node."""
     return Operation(replace_node=governance_pb2.ReplaceNode(join_file=join_file))
 
 
 @checked
 def submit_evidence(evidence: bytes) -> Operation:
-    """Disqualifies the witness key that this evidence convicts; canonical bytes."""
+    """Disqualifies the witness key that the evidence, in its canonical bytes, convicts."""
     return Operation(submit_evidence=governance_pb2.SubmitEvidence(evidence=evidence))
 
 
-def _optional(time: datetime | int | None) -> int | None:
+def _optional_us(time: datetime | int | None) -> int | None:
     return None if time is None else microseconds(time)
 
 

@@ -1,8 +1,9 @@
-"""Python values to the wire's typed values and back.
+"""Converts Python values and arguments to protobuf messages, and values back.
 
 `int` and `float` stay apart: 13 is an int and 13.0 a double, on the ledger as in Python. A
-`datetime` with a time zone is written as a timestamp; what is read is always a `Timestamp`, which
-keeps the microsecond and needs no time zone. Tuples are written as lists.
+`datetime` with a time zone is written as a timestamp; reads always return a `Timestamp`, which
+keeps the microsecond and needs no time zone. Tuples are written as lists. An argument that protobuf
+rejects becomes a LedgerError.
 """
 
 import functools
@@ -23,19 +24,19 @@ PropertyValue: TypeAlias = CanonicalValue
 """What is read."""
 
 Value: TypeAlias = "_Plain | Sequence[Value] | Mapping[str, Value]"
-"""What may be written."""
+"""A value as writes accept it."""
 _Plain: TypeAlias = bool | int | float | str | bytes | Timestamp | datetime | None
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _READING: Final = Limits(max_value_depth=MAX_DEPTH)
-"""A reader takes whatever the consortium's own limit has let in."""
+"""A reader accepts any depth that a consortium's limit could have allowed."""
 
 
 def microseconds(time: datetime | int) -> int:
-    """A point in time as microseconds since 1970.
+    """Returns a point in time as microseconds since 1970.
 
     Raises:
-        LedgerError: BAD_VALUE for a datetime without a time zone, which names no point in time.
+        LedgerError: BAD_VALUE for a datetime without a time zone, which is ambiguous.
     """
     if isinstance(time, int):
         return time
@@ -45,16 +46,16 @@ def microseconds(time: datetime | int) -> int:
 
 
 def to_message(value: Value) -> value_pb2.Value:
-    """Writes a value for the wire.
+    """Converts a value to its protobuf message.
 
     Raises:
-        LedgerError: NOT_FINITE, VALUE_TOO_DEEP, or BAD_VALUE for what no typed value can hold.
+        LedgerError: NOT_FINITE, VALUE_TOO_DEEP, or BAD_VALUE for an unsupported type or range.
     """
     return values.to_wire(_canonical(value, MAX_DEPTH))
 
 
 def from_message(message: value_pb2.Value) -> PropertyValue:
-    """Reads a value from the wire.
+    """Converts a protobuf message to its value.
 
     Raises:
         LedgerError: BAD_VALUE, NOT_FINITE or VALUE_TOO_DEEP when it is not well-formed.
@@ -102,7 +103,9 @@ Kind = TypeVar("Kind", bound=Message)
 
 
 def checked(build: Callable[Parameters, Built]) -> Callable[Parameters, Built]:
-    """Decorates a builder: a negative version, an int too large, text that is not UTF-8.
+    """Decorates a builder so that an argument that protobuf rejects raises a LedgerError.
+
+    Examples are a negative version, an int that is too large, and text that is not UTF-8.
 
     Raises:
         LedgerError: BAD_REQUEST, naming the builder.
@@ -119,10 +122,10 @@ def checked(build: Callable[Parameters, Built]) -> Callable[Parameters, Built]:
 
 
 def request(kind: type[Kind], **fields: Any) -> Kind:
-    """A request with these fields.
+    """Returns a request message with these fields.
 
     Raises:
-        LedgerError: BAD_REQUEST when a field cannot have its value.
+        LedgerError: BAD_REQUEST if a value does not fit its field.
     """
     try:
         return kind(**fields)

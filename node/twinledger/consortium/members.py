@@ -50,6 +50,11 @@ class Member:
         """Returns an admin's full name."""
         return IdentityName(f"{self.name}/{admin.name}")
 
+    def to_json(self) -> object:
+        """Returns its JSON form, with the admins' keys by name."""
+        admins = {admin.name: admin.public_key for admin in self.admins}
+        return {"name": self.name, "admins": admins, "nodes": self.nodes}
+
 
 @dataclass(frozen=True, slots=True)
 class Consortium:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from hashlib import sha256
 from typing import Final
 
 from twinledger.consensus import NodeId
@@ -30,6 +31,10 @@ class NodeCertificate:
 
     der: bytes
     valid_until_us: int
+
+    def to_json(self) -> object:
+        """Returns its JSON form, which identifies the certificate by the SHA-256 of its DER."""
+        return {"fingerprint": sha256(self.der).digest(), "valid_until_us": self.valid_until_us}
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,7 @@ class _Permission:
 class _PermissionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Permission.ValueType], builtins.type):
     DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
     PERMISSION_UNSPECIFIED: _Permission.ValueType  # 0
-    """Refused."""
+    """Invalid; the ledger refuses it."""
     PERMISSION_READ: _Permission.ValueType  # 1
     """See properties and relationships, their history, and proofs of them."""
     PERMISSION_WRITE: _Permission.ValueType  # 2
@@ -34,15 +34,15 @@ class _PermissionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._Enu
     PERMISSION_RELATE: _Permission.ValueType  # 3
     """Add and remove relationships that start from the twin."""
     PERMISSION_TRANSFER: _Permission.ValueType  # 4
-    """Hand the twin over to another member, or end its life. Of the whole twin only."""
+    """Transfer the twin to another member, or retire it. Applies to the whole twin only."""
     PERMISSION_ADMINISTER: _Permission.ValueType  # 5
     """Change the twin's rules and sign-offs at and below a path."""
 
 class Permission(_Permission, metaclass=_PermissionEnumTypeWrapper):
-    """What may be done to a twin or to a part of it."""
+    """An action on a twin, or on a part of it, that a rule can allow."""
 
 PERMISSION_UNSPECIFIED: Permission.ValueType  # 0
-"""Refused."""
+"""Invalid; the ledger refuses it."""
 PERMISSION_READ: Permission.ValueType  # 1
 """See properties and relationships, their history, and proofs of them."""
 PERMISSION_WRITE: Permission.ValueType  # 2
@@ -50,7 +50,7 @@ PERMISSION_WRITE: Permission.ValueType  # 2
 PERMISSION_RELATE: Permission.ValueType  # 3
 """Add and remove relationships that start from the twin."""
 PERMISSION_TRANSFER: Permission.ValueType  # 4
-"""Hand the twin over to another member, or end its life. Of the whole twin only."""
+"""Transfer the twin to another member, or retire it. Applies to the whole twin only."""
 PERMISSION_ADMINISTER: Permission.ValueType  # 5
 """Change the twin's rules and sign-offs at and below a path."""
 global___Permission = Permission
@@ -62,21 +62,21 @@ class _Effect:
 class _EffectEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Effect.ValueType], builtins.type):
     DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
     EFFECT_UNSPECIFIED: _Effect.ValueType  # 0
-    """Refused."""
+    """Invalid; the ledger refuses it."""
     EFFECT_GRANT: _Effect.ValueType  # 1
-    """Gives them."""
+    """Grants them."""
     EFFECT_REVOKE: _Effect.ValueType  # 2
-    """Takes them away; beats a grant at the same path."""
+    """Revokes them; overrides a grant at the same path."""
 
 class Effect(_Effect, metaclass=_EffectEnumTypeWrapper):
-    """What a rule does to the permissions it names."""
+    """Whether a rule grants or revokes its permissions."""
 
 EFFECT_UNSPECIFIED: Effect.ValueType  # 0
-"""Refused."""
+"""Invalid; the ledger refuses it."""
 EFFECT_GRANT: Effect.ValueType  # 1
-"""Gives them."""
+"""Grants them."""
 EFFECT_REVOKE: Effect.ValueType  # 2
-"""Takes them away; beats a grant at the same path."""
+"""Revokes them; overrides a grant at the same path."""
 global___Effect = Effect
 
 @typing.final
@@ -91,20 +91,21 @@ class AccessRule(google.protobuf.message.Message):
     PERMISSIONS_FIELD_NUMBER: builtins.int
     EXPIRES_AT_US_FIELD_NUMBER: builtins.int
     path: builtins.str
-    """What it holds for, with everything below: empty for the whole twin; else reported or desired,
-    and segments of a property's path; or relationship, and a name, and a target.
+    """The part of the twin that it covers, including everything below: empty for the whole twin;
+    reported or desired, followed by segments of a property's path; or relationship, followed by
+    a name and a target.
     """
     subject: builtins.str
-    """Who: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or identity:MEMBER/NAME, where
-    ROLE is admin, operator, device or auditor.
+    """Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or
+    identity:MEMBER/NAME, where ROLE is admin, operator, device or auditor.
     """
     effect: global___Effect.ValueType
-    """Whether the permissions are given or taken away."""
+    """Whether the permissions are granted or revoked."""
     expires_at_us: builtins.int
-    """From this block time on the rule counts no more; microseconds since 1970. Absent: never."""
+    """The block time at which the rule expires; microseconds since 1970. Absent: never."""
     @property
     def permissions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[global___Permission.ValueType]:
-        """Which permissions, at least one, each once."""
+        """The permissions: at least one, each once."""
 
     def __init__(
         self,
@@ -123,7 +124,7 @@ global___AccessRule = AccessRule
 
 @typing.final
 class SignOff(google.protobuf.message.Message):
-    """Asks for several signatures where one would do. A policy holds one sign-off for each path."""
+    """Requires the signatures of several parties. A policy holds one sign-off for each path."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -133,18 +134,20 @@ class SignOff(google.protobuf.message.Message):
     PARTIES_FIELD_NUMBER: builtins.int
     EXPIRES_AT_US_FIELD_NUMBER: builtins.int
     path: builtins.str
-    """What it guards, with everything below; as in AccessRule."""
+    """The part of the twin that it covers, including everything below; as in AccessRule."""
     required: builtins.int
-    """How many parties must sign: at least 1, at most as many as there are."""
+    """How many parties must sign: at least 1, at most the number of parties."""
     expires_at_us: builtins.int
-    """From this block time on it asks for nothing more; microseconds since 1970. Absent: never."""
+    """The block time at which the sign-off expires; microseconds since 1970. Absent: never."""
     @property
     def permissions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[global___Permission.ValueType]:
-        """Which permissions take it, at least one, each once, and not read."""
+        """The permissions whose use needs the signatures: at least one, each once, and not read."""
 
     @property
     def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
-        """Who may sign: subjects of a member or an identity, each once. Each author counts for one party."""
+        """Who may sign: subjects that name a member or an identity, each once. Each author counts for
+        one party.
+        """
 
     def __init__(
         self,

@@ -26,21 +26,21 @@ class _EntryKind:
 class _EntryKindEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_EntryKind.ValueType], builtins.type):
     DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
     ENTRY_KIND_UNSPECIFIED: _EntryKind.ValueType  # 0
-    """Refused."""
+    """Invalid; it is refused."""
     ENTRY_KIND_BLOCK: _EntryKind.ValueType  # 1
     """A block of transactions, perhaps empty."""
     ENTRY_KIND_CONFIGURATION: _EntryKind.ValueType  # 2
-    """A change of the nodes that order."""
+    """A change of the set of nodes that order blocks."""
 
 class EntryKind(_EntryKind, metaclass=_EntryKindEnumTypeWrapper):
-    """What a log entry carries."""
+    """The kind of a log entry."""
 
 ENTRY_KIND_UNSPECIFIED: EntryKind.ValueType  # 0
-"""Refused."""
+"""Invalid; it is refused."""
 ENTRY_KIND_BLOCK: EntryKind.ValueType  # 1
 """A block of transactions, perhaps empty."""
 ENTRY_KIND_CONFIGURATION: EntryKind.ValueType  # 2
-"""A change of the nodes that order."""
+"""A change of the set of nodes that order blocks."""
 global___EntryKind = EntryKind
 
 @typing.final
@@ -94,7 +94,7 @@ class Block(google.protobuf.message.Message):
 
     @property
     def refusals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Refusal]:
-        """Why transactions had no effect, as this node found: no hash covers it."""
+        """Why transactions had no effect, as this node determined. No hash covers this."""
 
     def __init__(
         self,
@@ -139,7 +139,7 @@ global___Refusal = Refusal
 
 @typing.final
 class Receipt(google.protobuf.message.Message):
-    """What became of a transaction in its block, decoded for reading."""
+    """The outcome of a transaction in its block, decoded for reading."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -160,7 +160,7 @@ class Receipt(google.protobuf.message.Message):
     outcome: builtins.str
     """COMMITTED, or REJECTED when it had no effect."""
     failed_operation: builtins.int
-    """Which operation failed, from 0. Absent when none did. This and the code are what the node says:
+    """Which operation failed, from 0. Absent when none did. This field and the code are unproven:
     no hash covers them.
     """
     block_time_us: builtins.int
@@ -169,7 +169,7 @@ class Receipt(google.protobuf.message.Message):
     """The code of the error that rejected it, see docs/errors; empty when it was committed."""
     @property
     def events(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ReceiptEvent]:
-        """What it did, one for each operation."""
+        """Its effects, one for each operation."""
 
     def __init__(
         self,

@@ -12,7 +12,7 @@ DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
 
 @typing.final
 class ReadTokenBody(google.protobuf.message.Message):
-    """Who calls, and what for. Serialized once and signed; see docs/formats, "Read token"."""
+    """The caller and the call. Serialized once and signed; see docs/formats, "Read token"."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -23,17 +23,17 @@ class ReadTokenBody(google.protobuf.message.Message):
     ISSUED_AT_US_FIELD_NUMBER: builtins.int
     EXPIRES_AT_US_FIELD_NUMBER: builtins.int
     chain_id: builtins.bytes
-    """The chain, 32 bytes; empty only for GetConsortium, which tells it."""
+    """The chain, 32 bytes; empty only for GetConsortium, which returns it."""
     node: builtins.str
     """The node that is called: its id, or the client address that the ledger has for it."""
     method: builtins.str
     """The full method name, for example /twinledger.v1.TwinService/GetTwin."""
     identity: builtins.str
-    """Who calls: member/name."""
+    """The caller: member/name."""
     issued_at_us: builtins.int
-    """When it was made; microseconds since 1970."""
+    """When it was issued; microseconds since 1970."""
     expires_at_us: builtins.int
-    """The last moment at which it opens a call: at most a minute after it was made."""
+    """The last moment at which a call may start with it: at most a minute after it was issued."""
     def __init__(
         self,
         *,
@@ -50,7 +50,7 @@ global___ReadTokenBody = ReadTokenBody
 
 @typing.final
 class ReadToken(google.protobuf.message.Message):
-    """A token as it travels."""
+    """A token as it is sent."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 

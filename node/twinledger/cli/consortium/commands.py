@@ -14,9 +14,8 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
-from twinledger.client import Consortium, Identity, Ledger, Member, Profile
+from twinledger.client import Identity, Ledger, Member, Profile
 from twinledger.client.records.consortium import ConsortiumState
-from twinledger.credentials.certificates import fingerprint
 from twinledger.files.user_files import replace_file
 from twinledger.maintenance.joining import JOIN_FILE, NewMember, make_join
 
@@ -87,9 +86,7 @@ def init(folder: Path, identity: Path | None, sealed: bool, as_json: bool, **abo
     join_file = make_join(folder, new, new_passphrase(folder, sealed), admin)
     file = folder / JOIN_FILE
     if as_json:
-        print_json(
-            {"join_file": str(file), "member": join_file.member.name, "node_id": new.node_id}
-        )
+        print_json({"join_file": file, "member": join_file.member.name, "node_id": new.node_id})
     else:
         click.echo(f"Made {file}. Hand it over; keep everything else in {folder} to yourself.")
 
@@ -106,8 +103,8 @@ def show(as_json: bool, connection: Connection) -> None:
     now, chain_id = connection.run(work)
     current = now.consortium
     if as_json:
-        about = {"chain_id": chain_id.hex(), "name": current.name, "height": now.height}
-        print_json({**about, **_json(current), "basis": basis_json(now)})
+        about = {"chain_id": chain_id, "name": current.name, "height": now.height}
+        print_json({**about, "members": current.members, "basis": basis_json(now)})
         return
     print_basis(now)
     click.echo(f"{current.name}, chain {chain_id.hex()}, at height {now.height}")
@@ -142,7 +139,7 @@ def profile(out: Path, as_json: bool, connection: Connection) -> None:
     fresh = replace(connection.run(work), key=None, first_node="")
     replace_file(out, fresh.to_toml().encode())
     if as_json:
-        print_json({"profile": str(out), "height": fresh.height})
+        print_json({"profile": out, "height": fresh.height})
     else:
         click.echo(f"Wrote {out}: {len(fresh.nodes)} nodes as of height {fresh.height}.")
 
@@ -160,32 +157,3 @@ def _rows(member: Member) -> list[tuple[object, ...]]:
         )
         for node in member.nodes
     ] or [(member.name, *("-",) * 5)]
-
-
-def _json(current: Consortium) -> dict[str, object]:
-    return {
-        "members": [
-            {
-                "name": member.name,
-                "nodes": [
-                    {
-                        "id": node.node_id,
-                        "peer_address": node.peer_address,
-                        "client_address": node.client_address,
-                        "voter": node.voter,
-                        "witness_key": node.witness_key.hex(),
-                        "disqualified": node.disqualified,
-                        "certificates": [
-                            {
-                                "fingerprint": fingerprint(each.der),
-                                "valid_until_us": each.valid_until_us,
-                            }
-                            for each in node.certificates
-                        ],
-                    }
-                    for node in member.nodes
-                ],
-            }
-            for member in current.members
-        ],
-    }

@@ -159,19 +159,19 @@ def _head_text(claim: Claim, evidence: Evidence) -> str:
 def _json(listed: ListedEvidence) -> dict[str, Any]:
     return {
         "witness": listed.witness,
-        "public_key": listed.public_key.hex(),
+        "public_key": listed.public_key,
         "origin": listed.evidence.origin,
         "heads": [_head_json(head) for head in (listed.evidence.smaller, listed.evidence.larger)],
-        "root_within": listed.evidence.root_within.hex(),
+        "root_within": listed.evidence.root_within,
         "disqualified_height": listed.disqualified_height,
-        "content": listed.content.hex(),
+        "content": listed.content,
     }
 
 
 def _head_json(claim: Claim) -> dict[str, Any]:
     return {
-        "public_key": claim.public_key.hex(),
+        "public_key": claim.public_key,
         "size": claim.signed.checkpoint.size,
-        "root": claim.signed.checkpoint.root.hex(),
+        "root": claim.signed.checkpoint.root,
         "timestamp_s": claim.signed.cosignature.timestamp_s,
     }

@@ -3,7 +3,6 @@
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, replace
-from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +14,6 @@ from twinledger.cli.shell.output import print_fields, print_json, print_table, t
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
-from twinledger.consortium.nodes import Node
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.files.user_files import read_file, replace_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
@@ -59,7 +57,7 @@ def create(
     )
     write_new_file(file, raw)
     if as_json:
-        print_json({"file": str(file), "name": name})
+        print_json({"file": file, "name": name})
     else:
         click.echo(f"Began {file}. Next: twinledger genesis add {file} JOIN_FILE")
 
@@ -144,7 +142,7 @@ def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
     founding = replace(Profile.of_genesis(parsed), key=key.resolve() if key else None)
     write_new_file(out, founding.to_toml().encode())
     if as_json:
-        print_json({"profile": str(out), "chain_id": parsed.chain_id.hex()})
+        print_json({"profile": out, "chain_id": parsed.chain_id})
     else:
         click.echo(f"Wrote {out}, for chain {parsed.chain_id.hex()}.")
 
@@ -204,37 +202,12 @@ def _print(parsed: Genesis) -> None:
 
 def _json(parsed: Genesis) -> dict[str, Any]:
     return {
-        "chain_id": parsed.chain_id.hex(),
+        "chain_id": parsed.chain_id,
         "name": parsed.name,
         "time_us": parsed.time_us,
-        "limits": asdict(parsed.limits),
-        "rules": asdict(parsed.consortium.rules),
-        "members": [
-            {
-                "name": member.name,
-                "admins": {admin.name: admin.public_key.hex() for admin in member.admins},
-                "nodes": [_node_json(node) for node in member.nodes],
-            }
-            for member in parsed.members
-        ],
+        "limits": parsed.limits,
+        "rules": parsed.consortium.rules,
+        "members": parsed.members,
         "signed_by": [line.name for line in parsed.signatures],
-        "not_signed": list(parsed.unsigned),
-    }
-
-
-def _node_json(node: Node) -> dict[str, Any]:
-    return {
-        "node_id": node.node_id,
-        "peer_address": node.peer_address,
-        "client_address": node.client_address,
-        "voter": node.voter,
-        "witness_key": node.witness_key.hex(),
-        "log_key": node.log_key.hex(),
-        "certificates": [
-            {
-                "sha256": sha256(certificate.der).hexdigest(),
-                "valid_until_us": certificate.valid_until_us,
-            }
-            for certificate in node.certificates
-        ],
+        "not_signed": parsed.unsigned,
     }

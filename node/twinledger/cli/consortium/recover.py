@@ -16,6 +16,7 @@ from twinledger.consortium.recovery.judging import double_signers
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
 from twinledger.files.user_files import read_file, replace_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json
 from twinledger.maintenance.joining import read_join_file
 from twinledger.maintenance.recovery_files import (
     check_complete,
@@ -200,9 +201,7 @@ def apply(
     with storage_errors():
         fresh = make_folder(recovery, folder, genesis, data, (listen_client, listen_peer))
     if as_json:
-        print_json(
-            {"config": str(fresh.config), "node_id": fresh.node_id, "log_height": fresh.height}
-        )
+        print_json({"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height})
     else:
         click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
         click.echo(f"Next: twinledger node run --config {fresh.config}")
@@ -218,9 +217,7 @@ def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
     recovery = read_recovery(file)
     write_new_file(out, profile_of(recovery, key).to_toml().encode())
     if as_json:
-        print_json(
-            {"profile": str(out), "chain_id": recovery.chain_id.hex(), "epoch": recovery.epoch}
-        )
+        print_json({"profile": out, "chain_id": recovery.chain_id, "epoch": recovery.epoch})
     else:
         click.echo(f"Wrote {out}, for epoch {recovery.epoch} of chain {recovery.chain_id.hex()}.")
 
@@ -257,20 +254,9 @@ def _print(recovery: RecoveryFile, as_json: bool) -> None:
         print_recovery(recovery, left)
 
 
-def statement_json(signed: SignedStatement) -> dict[str, Any]:
-    """Returns a statement as a JSON object."""
-    stated = signed.statement
-    return {
-        "chain_id": stated.chain_id.hex(),
-        "epoch": stated.epoch,
-        "member": stated.member,
-        "node_id": stated.node_id,
-        "log_height": stated.log_height,
-        "committed_height": stated.committed_height,
-        "signed": _head_json(stated.signed),
-        "certified": _head_json(stated.certified),
-        "signed_by": [line.name for line in signed.file.lines],
-    }
+def statement_json(signed: SignedStatement) -> Any:
+    """Returns a statement as a JSON object, with the names of its signers."""
+    return record_to_json(signed.statement, signed_by=[line.name for line in signed.file.lines])
 
 
 def print_statement(signed: SignedStatement) -> None:
@@ -293,10 +279,10 @@ def recovery_json(recovery: RecoveryFile, left: int) -> dict[str, Any]:
     """Returns a recovery file as a JSON object; `left` members must still sign."""
     lost = recovery.may_be_lost
     return {
-        "recovery_id": recovery.id.hex(),
-        "chain_id": recovery.chain_id.hex(),
+        "recovery_id": recovery.id,
+        "chain_id": recovery.chain_id,
         "epoch": recovery.epoch,
-        "fork": {"height": recovery.fork.height, "root": recovery.fork.root.hex()},
+        "fork": {"height": recovery.fork.height, "root": recovery.fork.root},
         "may_be_lost": {"first": lost[0], "last": lost[-1]} if lost else None,
         "statements": [statement_json(each) for each in recovery.statements],
         "nodes": [
@@ -309,7 +295,7 @@ def recovery_json(recovery: RecoveryFile, left: int) -> dict[str, Any]:
             for join in recovery.members
             for node in join.member.nodes
         ],
-        "signed_by": list(recovery.signed_by),
+        "signed_by": recovery.signed_by,
         "signatures_missing": left,
     }
 
@@ -360,7 +346,3 @@ def _height(head: StatedHead | None) -> int | None:
 
 def _head_text(head: StatedHead | None) -> str | None:
     return None if head is None else f"of height {head.size - 1}, root {head.root.hex()}"
-
-
-def _head_json(head: StatedHead | None) -> dict[str, Any] | None:
-    return None if head is None else {"size": head.size, "root": head.root.hex()}

@@ -17,6 +17,7 @@ from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.rules import default_quorum
+from twinledger.ledger.json_form import record_to_json
 
 _OUTCOMES: Final = {
     "PROPOSED": (
@@ -68,8 +69,8 @@ def change_json(change: Change) -> dict[str, Any]:
 def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
     """Returns a plan as JSON: before and after, the approvals needed, and the risks."""
     return {
-        "plan": planned.hash.hex(),
-        "ground": planned.ground.hex(),
+        "plan": planned.hash,
+        "ground": planned.ground,
         "change": change_json(planned.change),
         "approvals_needed": _approvals(planned),
         "before": _side_json(planned.before, answering),
@@ -128,19 +129,14 @@ def _text(value: Any) -> str:
     return (", ".join(value) or "none") if isinstance(value, list) else str(value)
 
 
-def proposal_json(proposal: Proposal) -> dict[str, Any]:
-    """Returns a proposal as JSON."""
-    return {
-        "number": proposal.number,
-        "status": proposal.status.value,
-        "change": change_json(proposal.change),
-        "plan": proposal.plan.hex(),
-        "proposer": proposal.proposer,
-        "height": proposal.height,
-        "expires_at_us": proposal.expires_at_us,
-        "votes": {str(member): vote for member, vote in proposal.votes.items()},
-        "decided_height": proposal.decided_height or None,
-    }
+def proposal_json(proposal: Proposal) -> Any:
+    """Returns a proposal as JSON, with the hash of its plan."""
+    return record_to_json(
+        proposal,
+        change=change_json(proposal.change),
+        plan=proposal.plan,
+        decided_height=proposal.decided_height or None,
+    )
 
 
 def plan_warnings(change: Change) -> list[str]:

@@ -178,7 +178,7 @@ def down(folder: Path, as_json: bool) -> None:
     """Stops every node; their data stays, and `devnet up` starts them again."""
     report = Devnet(Layout.load(folder)).down()
     if as_json:
-        print_json({"stopped": list(report.stopped), "killed": list(report.killed)})
+        print_json({"stopped": report.stopped, "killed": report.killed})
     else:
         _print_stopped(report)
 

@@ -3,8 +3,6 @@
 import sys
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import asdict
-from typing import Any
 
 import click
 
@@ -40,7 +38,7 @@ def sim(seed: int, nodes: int, events: int, minutes: float | None, as_json: bool
     for number in _seeds(seed, minutes):
         result = _run(number, nodes, events)
         if as_json:
-            print_json_line(_json(result))
+            print_json_line(result)
         else:
             click.echo(result.line())
 
@@ -67,7 +65,3 @@ def _progress(seed: int, events: int) -> Callable[[int], None] | None:
     return lambda done: click.echo(
         f"seed {seed}: {done:,} of {events:,} events\r", err=True, nl=False
     )
-
-
-def _json(result: Result) -> dict[str, Any]:
-    return {**asdict(result), "faults": dict(result.faults)}

@@ -13,10 +13,11 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner
+from twinledger.ledger.json_form import record_to_json
 
 if TYPE_CHECKING:
     from twinledger.maintenance.auditing.drill import Exercise
-    from twinledger.maintenance.auditing.findings import Finding, Report
+    from twinledger.maintenance.auditing.findings import Report
 
 EX_DATAERR: Final = 65
 _PRINTED_MAX: Final = 20
@@ -120,7 +121,7 @@ def _report_json(report: "Report") -> dict[str, Any]:
     return {
         "sound": report.sound,
         "node_id": report.node_id,
-        "chain_id": report.chain_id.hex(),
+        "chain_id": report.chain_id,
         "from_height": report.start,
         "to_height": report.height,
         "transactions": report.transactions,
@@ -128,20 +129,11 @@ def _report_json(report: "Report") -> dict[str, Any]:
         "blocks_per_second": round(report.blocks_per_second, 1),
         "wrong": report.findings.count,
         "first_wrong_height": first.height if first else None,
-        "findings": [_finding_json(finding) for finding in report.findings.listed],
-        "notes": list(report.notes),
-    }
-
-
-def _finding_json(finding: "Finding") -> dict[str, Any]:
-    return {
-        "height": finding.height,
-        "store": finding.store,
-        "record": finding.record,
-        "told": finding.problem,
-        "key": None if finding.key is None else finding.key.hex(),
-        "first_byte": finding.first,
-        "end_byte": finding.end,
+        "findings": [
+            record_to_json(each, without=("first", "end"), first_byte=each.first, end_byte=each.end)
+            for each in report.findings.listed
+        ],
+        "notes": report.notes,
     }
 
 
@@ -158,7 +150,7 @@ def _exercise_json(exercise: "Exercise") -> dict[str, Any]:
         "how": exercise.damage.change,
         "found_by": exercise.found_by or None,
         "code": exercise.code or None,
-        "told": exercise.message,
+        "message": exercise.message,
         "height": exercise.height,
         "advice": exercise.damage.advice or None,
     }

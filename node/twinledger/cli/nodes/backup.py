@@ -54,7 +54,7 @@ def backup(
             trusted = find_target(devnet, None, profile).trusted
             height = back_up_running(name, trusted, find_caller(devnet, profile, key), out)
     if as_json:
-        print_json({"backup": str(out), "height": height})
+        print_json({"backup": out, "height": height})
     else:
         click.echo(f"{out} holds the chain up to height {height}.")
 
@@ -78,6 +78,6 @@ def restore(source: Path, node_id: str, folder: Path, as_json: bool) -> None:
     with storage_errors():
         height = restore_backup(source, folder, NodeId(node_id))
     if as_json:
-        print_json({"data_dir": str(folder), "node_id": node_id, "height": height})
+        print_json({"data_dir": folder, "node_id": node_id, "height": height})
     else:
         click.echo(f"Made {folder} up to height {height}. Next: twinledger node audit {folder}")

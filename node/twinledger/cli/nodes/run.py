@@ -39,7 +39,7 @@ def init(
 
     config = make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
     if as_json:
-        print_json({"config": str(config), "node_id": node_id})
+        print_json({"config": config, "node_id": node_id})
     else:
         click.echo(f"Made {config}. Next: twinledger node run --config {config}")
 

@@ -117,7 +117,7 @@ def explain(about: str, twin_id: str, path: str, as_json: bool, connection: Conn
 
 
 def _changes_policy(build: Callable[..., Operation]) -> Callable[..., Any]:
-    """Like `submits`, with `--expected-version` and `--also-sign`."""
+    """Applies `submits`, and adds `--expected-version` and `--also-sign`."""
     return expected_version_option(also_sign_option(submits(build)))
 
 
