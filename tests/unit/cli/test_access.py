@@ -1,4 +1,4 @@
-"""The verbs of `access`: what they send, and how they put a decision into words."""
+"""The `access` commands: the operations they send, and how they explain a decision."""
 
 import json
 from pathlib import Path
@@ -102,14 +102,14 @@ def test_a_refusal_is_told_with_its_code(talk: Run, node: FakeNode) -> None:
 
 
 def test_the_policy_is_shown_in_words_and_as_json(talk: Run) -> None:
-    said = talk("access", "list", "pump-7").stdout.splitlines()
-    assert said == [
+    text = talk("access", "list", "pump-7").stdout.splitlines()
+    assert text == [
         "pump-7, owned by utility, at height 7",
         "  member:maker may read at and below reported/motor until 1970-01-01T00:00:02.000+00:00",
         "  1 of member:maker must sign to transfer the whole twin",
     ]
-    told = json.loads(talk("access", "list", "pump-7", "--json").stdout)
-    assert told["rules"] == [
+    printed = json.loads(talk("access", "list", "pump-7", "--json").stdout)
+    assert printed["rules"] == [
         {
             "path": "reported/motor",
             "subject": "member:maker",
@@ -118,16 +118,16 @@ def test_the_policy_is_shown_in_words_and_as_json(talk: Run) -> None:
             "expires_at_us": 2_000_000,
         }
     ]
-    assert told["sign_offs"][0]["parties"] == ["member:maker"]
-    assert told["partial"] is False
+    assert printed["sign_offs"][0]["parties"] == ["member:maker"]
+    assert printed["partial"] is False
 
 
 def test_an_explanation_names_what_was_asked_and_what_decides(talk: Run, node: FakeNode) -> None:
     arguments = ("access", "explain", "maker/admin", "pump-7", "reported/motor")
-    said = talk(*arguments).stdout
+    text = talk(*arguments).stdout
     assert node.reads[-1].identity == "maker/admin"
     assert node.reads[-1].path == "reported/motor"
-    assert "write  no      no rule grants it" in said
+    assert "write  no      no rule grants it" in text
     (decision,) = json.loads(talk(*arguments, "--json").stdout)["decisions"]
     assert (decision["permission"], decision["allowed"]) == ("write", False)
     assert (decision["ground"], decision["rule"]) == ("closed", None)
@@ -140,7 +140,7 @@ SIGN_OFF = SignOff(PolicyPath("reported"), WRITE, 2, (MAKER, Subject.parse("memb
 
 
 @pytest.mark.parametrize(
-    ("decision", "said"),
+    ("decision", "text"),
     [
         (
             AccessDecision(READ, True, Ground.OWNER_ADMIN, None, ()),
@@ -168,5 +168,5 @@ SIGN_OFF = SignOff(PolicyPath("reported"), WRITE, 2, (MAKER, Subject.parse("memb
         ),
     ],
 )
-def test_the_deciding_rule_is_told_in_plain_words(decision: AccessDecision, said: str) -> None:
-    assert reason(decision) == said
+def test_the_deciding_rule_is_explained_in_plain_words(decision: AccessDecision, text: str) -> None:
+    assert reason(decision) == text

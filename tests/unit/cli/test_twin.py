@@ -1,4 +1,4 @@
-"""The verbs of `twin`: what they send and what they print."""
+"""The `twin` commands: what they send and what they print."""
 
 import json
 from typing import Any
@@ -105,10 +105,10 @@ def test_an_argument_that_makes_no_sense_is_a_usage_error(
 
 
 def test_a_receipt_is_printed(talk: Run) -> None:
-    told = json.loads(talk("twin", "set", "pump-7", "flow=13.0", "--json").stdout)
-    assert told["outcome"] == "COMMITTED"
-    assert told["cursor"] == "1:0"
-    assert told["events"] == [{"kind": "TWIN_UPDATED", "subject": "pump-7", "version": 1}]
+    printed = json.loads(talk("twin", "set", "pump-7", "flow=13.0", "--json").stdout)
+    assert printed["outcome"] == "COMMITTED"
+    assert printed["cursor"] == "1:0"
+    assert printed["events"] == [{"kind": "TWIN_UPDATED", "subject": "pump-7", "version": 1}]
     assert "version 2" in talk("twin", "set", "pump-7", "flow=13.0").stdout
 
 

@@ -1,4 +1,4 @@
-"""`tx submit` and `tx status`: JSON lines in, what became of each line out."""
+"""`tx submit` and `tx status`: JSON lines in, the outcome of each line out."""
 
 import json
 from pathlib import Path
@@ -16,7 +16,7 @@ UPDATE = '{"operation": "update", "twin": "pump-7", "set": {"flow": %d.0}}\n'
 
 
 def lines(done: Result) -> dict[int, Any]:
-    return {told["line"]: told for told in map(json.loads, done.stdout.splitlines())}
+    return {printed["line"]: printed for printed in map(json.loads, done.stdout.splitlines())}
 
 
 def test_every_line_is_one_transaction(talk: Run, node: FakeNode, tmp_path: Path) -> None:
@@ -25,7 +25,7 @@ def test_every_line_is_one_transaction(talk: Run, node: FakeNode, tmp_path: Path
     done = talk("tx", "submit", path, "--wait", "committed", "--json")
     assert done.exit_code == 0, done.stderr
     assert sorted(lines(done)) == list(range(1, 21))
-    assert {told["stage"] for told in lines(done).values()} == {"COMMITTED"}
+    assert {printed["stage"] for printed in lines(done).values()} == {"COMMITTED"}
     assert node.ledger.height == 20
 
 
@@ -45,10 +45,10 @@ def test_one_line_without_effect_fails_the_command_and_is_named(talk: Run, node:
     text = "".join(UPDATE % n for n in range(3))
     done = talk("tx", "submit", "-", "--in-order", "--json", text=text)
     assert done.exit_code == 1
-    told = lines(done)
-    assert told[2]["error"]["code"] == "TWIN_NOT_FOUND"
-    assert told[1]["error"] is None
-    assert told[3]["error"] is None
+    printed = lines(done)
+    assert printed[2]["error"]["code"] == "TWIN_NOT_FOUND"
+    assert printed[1]["error"] is None
+    assert printed[3]["error"] is None
 
 
 def test_people_are_told_how_many_were_done(talk: Run, node: FakeNode) -> None:
@@ -94,9 +94,9 @@ def test_in_order_sends_a_line_only_when_the_one_before_is_done(talk: Run, node:
 
 def test_a_status_tells_what_became_of_a_transaction(talk: Run) -> None:
     receipt = json.loads(talk("twin", "set", "pump-7", "flow=1", "--json").stdout)
-    told = json.loads(talk("tx", "status", receipt["transaction_id"], "--json").stdout)
-    assert told["stage"] == "COMMITTED"
-    assert told["receipt"] == receipt
+    printed = json.loads(talk("tx", "status", receipt["transaction_id"], "--json").stdout)
+    assert printed["stage"] == "COMMITTED"
+    assert printed["receipt"] == receipt
     assert json.loads(talk("tx", "status", "00" * 32, "--json").stdout)["stage"] == "UNKNOWN"
     assert "COMMITTED" in talk("tx", "status", receipt["transaction_id"]).stdout
 

@@ -1,4 +1,4 @@
-"""`twinledger verify`: its words, its JSON, its exit codes, and files that are no proofs."""
+"""`twinledger verify`: its text, its JSON, its exit codes, and files that are not proofs."""
 
 import json
 from pathlib import Path
