@@ -79,7 +79,7 @@ class SingleNode:
         )
         DataFolder.create(folder / "data", raw, self.node_id, reserve_bytes=1 << 20)
         self.loop = asyncio.new_event_loop()
-        self._thread = threading.Thread(target=self.loop.run_forever)
+        self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
 
     def _member(self, admin: Signer) -> Member:
         name = admin.identity.partition("/")[0]

@@ -363,7 +363,9 @@ class SimulatedWorld:
 
     def _votes(self, site: Site) -> bool:
         """Whether every node that is up has it on record that this one takes part in ordering."""
-        records = [each.node.ports.door.consortium().nodes for each in self.up if each.node]
+        records = [
+            each.node.ports.authenticator.consortium().nodes for each in self.up if each.node
+        ]
         voters = [{node.node_id for _, node in nodes if node.voter} for nodes in records]
         return all(site.node_id in found for found in voters)
 

@@ -319,22 +319,22 @@ def diallings(resources: Resources) -> list[tuple[NodeId, Dialling]]:
 
 
 def _hard_state(resources: Resources) -> HardState:
-    stored, arriving = resources.stores.log.hard_state, resources.arriving
-    opening = opening_term(arriving) if arriving else stored.term
+    stored, recovery = resources.stores.log.hard_state, resources.recovery
+    opening = opening_term(recovery) if recovery else stored.term
     return stored if stored.term >= opening else HardState(opening, None)
 
 
 def _core(resources: Resources) -> Raft:
     ticks, log = resources.configuration.consensus, resources.stores.log
     applied = resources.stores.chain.applied_height or 0
-    draw, arriving = random.SystemRandom(), resources.arriving
+    draw, recovery = random.SystemRandom(), resources.recovery
     settings = Settings(
         node=resources.folder.node_id,
         next_election_timeout=lambda shortest: draw.randrange(shortest, 2 * shortest),
         election_ticks=ticks.election_ticks,
         heartbeat_ticks=ticks.heartbeat_ticks,
-        initial_voters=tuple(node.node_id for _, node in opened_nodes(arriving))
-        if arriving
+        initial_voters=tuple(node.node_id for _, node in opened_nodes(recovery))
+        if recovery
         else resources.records.others_later,
         follow_few=ticks.follow_few,
     )

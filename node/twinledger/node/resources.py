@@ -53,7 +53,7 @@ class Resources:
     memory: PeerMemory
     ledger_epoch: int
     """The epoch of the chain when it was opened; when another begins it is opened again."""
-    arriving: RecoveryFile | None
+    recovery: RecoveryFile | None
     """The recovery that this node begins with, until its own chain has the block of it."""
 
     @classmethod
@@ -84,8 +84,8 @@ class Resources:
             if stores.chain.applied_height is None:
                 stores.chain.apply(genesis_block(genesis))
             consortium = _consortium(stores)
-            arriving = _arriving(configuration, consortium, folder.chain_id)
-            nodes = opened_nodes(arriving) if arriving else consortium.peers
+            recovery = _pending_recovery(configuration, consortium, folder.chain_id)
+            nodes = opened_nodes(recovery) if recovery else consortium.peers
             member, record = _record_of(nodes, folder, configuration)
             keys = NodeKeys.load(configuration.keys.folder, record, once)
             if stores.head_mark is not None:
@@ -103,7 +103,7 @@ class Resources:
             records=NodeRecords(
                 folder.node_id,
                 nodes,
-                arriving.fork.height + 1 if arriving else stores.chain.applied_height or 0,
+                recovery.fork.height + 1 if recovery else stores.chain.applied_height or 0,
                 insecure=configuration.transport.insecure,
                 profile=given,
                 shut_out=shutting_out.read(folder.path),
@@ -111,13 +111,13 @@ class Resources:
             stores=stores,
             memory=folder.peer_memory(),
             ledger_epoch=consortium.epoch,
-            arriving=arriving,
+            recovery=recovery,
         )
 
     @property
     def epoch(self) -> int:
         """The newest epoch that this node knows of."""
-        return self.arriving.epoch if self.arriving else self.ledger_epoch
+        return self.recovery.epoch if self.recovery else self.ledger_epoch
 
     def limits(self) -> Limits:
         """Return the limits that the next block is executed by."""
@@ -176,7 +176,7 @@ def _consortium(stores: Stores) -> Consortium:
         return load_consortium(state)
 
 
-def _arriving(
+def _pending_recovery(
     configuration: Configuration, consortium: Consortium, chain_id: bytes
 ) -> RecoveryFile | None:
     """The recovery that this node begins with, while its own chain does not have it yet."""

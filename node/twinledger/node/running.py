@@ -226,7 +226,7 @@ def _tiles(resources: Resources, parts: Parts, ports: Ports) -> Any:
     part = importlib.import_module("twinledger.node.tiles.server")
     shown = None if records.insecure else lambda: records.presentable(resources.held.held)
     tiles = Tiles(resources.stores.chain, resources.keys.log, lambda: parts.heads.certificate)
-    return part.TileServer(address, tiles, ports.door, shown, ports.shares.tiles)
+    return part.TileServer(address, tiles, ports.authenticator, shown, ports.shares.tiles)
 
 
 async def _first_of(*events: asyncio.Event) -> None:

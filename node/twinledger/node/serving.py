@@ -12,7 +12,7 @@ from twinledger.consortium.rules import MEMBERS_MAX
 from twinledger.consortium.storing import find_endorsement, removed_members
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.assembly import Parts
-from twinledger.node.calls.authentication import Door
+from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.calls.handlers import UNREAD_BYTES, Admission, service_handler
 from twinledger.node.calls.intake import MAX_OPEN_CALLS, Intake
 from twinledger.node.calls.methods import TRANSACTIONS, Service
@@ -55,13 +55,13 @@ _TRY_AGAIN_S: Final = 5.0
 logger = logging.getLogger(__name__)
 
 
-def _client_intake(door: Door) -> Intake:
+def _client_intake(authenticator: Authenticator) -> Intake:
     """Share the port between members, and in each between its admins and its other identities."""
     return Intake(
         TRANSACTIONS,
         bytes_each=_REQUEST_BYTES_EACH,
         bytes_all=_CLIENT_REQUEST_BYTES,
-        parties=lambda: 2 * len(door.consortium().members),
+        parties=lambda: 2 * len(authenticator.consortium().members),
     )
 
 
@@ -103,8 +103,8 @@ class Ports:
             "peers", addresses.peer, shares.peers, shares.address_percent, for_nodes=True
         )
         self.connections = ConnectionWatch((for_clients, for_peers), resources.records.note_flood)
-        self.door = _door(resources, parts.replica.clock)
-        self._intake = _client_intake(self.door)
+        self.authenticator = _authenticator(resources, parts.replica.clock)
+        self._intake = _client_intake(self.authenticator)
 
         services = _client_services(resources, parts, self.connections)
         protos = [service.DESCRIPTOR for service in services]
@@ -118,13 +118,17 @@ class Ports:
     def _client_port(self, port: Port, services: list[Service], parts: Parts) -> ServedPort:
         identities = Admission(
             intake=self._intake,
-            door=self.door,
+            authenticator=self.authenticator,
             readers=parts.readers,
-            expect_bytes=self.connections.let_in,
+            expect_bytes=self.connections.expect_bytes,
             on_refusal=None,
         )
         anyone = Admission(
-            intake=_health_intake(), door=None, readers=None, expect_bytes=None, on_refusal=None
+            intake=_health_intake(),
+            authenticator=None,
+            readers=None,
+            expect_bytes=None,
+            on_refusal=None,
         )
         handlers = [service_handler(service, identities) for service in services]
         server = partial(
@@ -141,9 +145,9 @@ class Ports:
     def _peer_port(self, port: Port, service: PeerService) -> ServedPort:
         peers = Admission(
             intake=_peer_intake(),
-            door=None,
+            authenticator=None,
             readers=None,
-            expect_bytes=self.connections.let_in,
+            expect_bytes=self.connections.expect_bytes,
             on_refusal=service.refused,
         )
         server = partial(
@@ -203,11 +207,11 @@ class Ports:
     def executed(self, written: Collection[bytes]) -> None:
         """Close the open calls of identities from which a block has taken rights."""
         for identity in identities_at(written):
-            self._intake.look_again(identity)
+            self._intake.recheck(identity)
         for member in removed_members(written):
             for caller in self._intake.callers:
                 if str(caller).startswith(f"{member}/"):
-                    self._intake.look_again(caller)
+                    self._intake.recheck(caller)
 
     def leave(self) -> None:
         """Tell whoever asks for this node's health that it is going."""
@@ -218,9 +222,9 @@ class Ports:
         await asyncio.gather(self._clients.close(), self._peers.close())
 
 
-def _door(resources: Resources, clock: Clock) -> Door:
+def _authenticator(resources: Resources, clock: Clock) -> Authenticator:
     folder = resources.folder
-    return Door(
+    return Authenticator(
         chain=resources.stores.chain,
         chain_id=folder.chain_id,
         node_id=folder.node_id,

@@ -26,7 +26,7 @@ _TOKENS_KEPT: Final = 4096
 
 
 @dataclass(slots=True)
-class Door:
+class Authenticator:
     """Lets callers of one node in. Used by the event loop only."""
 
     chain: ChainStore
@@ -57,7 +57,7 @@ class Door:
         caller.take_one()
         return caller
 
-    def look_again(self, caller: "Caller") -> None:
+    def recheck(self, caller: "Caller") -> None:
         """Refuse a caller that has been revoked, or has another role or key, since it came in."""
         record = find_identity(self.chain, caller.record.identity)
         if record is None or record.public_key != caller.record.public_key:
@@ -134,7 +134,7 @@ class Caller:
         audience: What it was let in as.
     """
 
-    _door: Door
+    _authenticator: Authenticator
     record: IdentityRecord
     audience: Audience
 
@@ -143,23 +143,23 @@ class Caller:
         """Whom its calls and reads are counted for."""
         # A member's devices cannot keep out its admins, who may revoke them.
         party = self.record.member, self.record.role is Role.ADMIN
-        return Sender(self.record.identity, party, self.look_again)
+        return Sender(self.record.identity, party, self.recheck)
 
-    def look_again(self) -> None:
-        """Refuse what was revoked since; see `Door.look_again`."""
-        self._door.look_again(self)
+    def recheck(self) -> None:
+        """Refuse what was revoked since; see `Authenticator.recheck`."""
+        self._authenticator.recheck(self)
 
     def now_us(self) -> int:
         """Return the time."""
-        return self._door.clock.now_us()
+        return self._authenticator.clock.now_us()
 
     def take(self, count: int) -> int:
         """Let as many of `count` more requests pass as the caller may make now."""
-        return self._door.rates.take(self.record.identity, count, self._per_second)
+        return self._authenticator.rates.take(self.record.identity, count, self._per_second)
 
     def refusal(self) -> LedgerError:
         """Say when the caller may make one more request."""
-        return self._door.rates.refusal(self.record.identity, self._per_second)
+        return self._authenticator.rates.refusal(self.record.identity, self._per_second)
 
     def take_one(self) -> None:
         """Let one more request pass, or raise RATE_LIMITED."""
@@ -168,7 +168,7 @@ class Caller:
 
     @property
     def _per_second(self) -> int:
-        return self._door.consortium().limits.max_requests_per_s
+        return self._authenticator.consortium().limits.max_requests_per_s
 
 
 def _token_in(metadata: Iterable[tuple[str, str | bytes]]) -> bytes:

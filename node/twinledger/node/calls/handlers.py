@@ -32,8 +32,8 @@ from google.rpc import error_details_pb2, status_pb2
 from twinledger.credentials.certificates import to_der
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, invariant
-from twinledger.node.calls.authentication import Caller, Door
-from twinledger.node.calls.intake import Intake, Room, Sender
+from twinledger.node.calls.authentication import Caller, Authenticator
+from twinledger.node.calls.intake import Intake, OpenCall, Sender
 from twinledger.node.calls.methods import Audience, Method, Service, declared_methods, handler_name
 from twinledger.node.calls.readers import Readers, serialized
 from twinledger.node.message_parts import Shape, check_parts
@@ -81,7 +81,7 @@ class Admission:
     """The parts that admit and run the calls of one kind of caller: clients, peers or anyone."""
 
     intake: Intake
-    door: Door | None
+    authenticator: Authenticator | None
     """None where calls carry no token: peers present certificates, and health is open to anyone."""
     readers: Readers | None
     """None where no handler is a plain function."""
@@ -142,7 +142,7 @@ class Entrance:
     def __post_init__(self) -> None:
         """Refuses a method whose audience or request size does not suit its port."""
         audience, admission = self.method.audience, self.admission
-        suits = (admission.door is None) == (audience in _WITHOUT_TOKEN)
+        suits = (admission.authenticator is None) == (audience in _WITHOUT_TOKEN)
         invariant(suits, f"{self.path} is for {audience.value}")
         fits = self.method.request_bytes <= admission.intake.message_bytes
         invariant(fits, f"{self.path} accepts larger requests than its port")
@@ -155,10 +155,10 @@ class Entrance:
 
     def enter(self, context: Context) -> Caller | None:
         """Authenticates the caller. Returns None for methods that take no token."""
-        if self.admission.door is None:
+        if self.admission.authenticator is None:
             return None
         metadata = context.invocation_metadata() or ()
-        return self.admission.door.enter(self.path, self.method.audience, metadata)
+        return self.admission.authenticator.enter(self.path, self.method.audience, metadata)
 
     def measured(self, requests: "Requests", context: Context) -> "Requests":
         """Returns the messages of an admitted call, and reports how many bytes to expect."""
@@ -249,7 +249,7 @@ class _Measured(AsyncIterator[bytes]):
         return raw
 
 
-Read = Callable[[Requests, Room], Awaitable[Any]]
+Read = Callable[[Requests, OpenCall], Awaitable[Any]]
 """What of a call's messages its method is given."""
 
 
@@ -288,11 +288,11 @@ class RequestType:
             peer_bounds.check(request)
         return request
 
-    async def first(self, requests: Requests, room: Room) -> Message:
+    async def first(self, requests: Requests, room: OpenCall) -> Message:
         """Read one request, which is all that there is."""
         return self.parse(await room.receive(requests))
 
-    async def each(self, requests: Requests, _: Room) -> AsyncIterator[Message]:
+    async def each(self, requests: Requests, _: OpenCall) -> AsyncIterator[Message]:
         """Return the requests as they come; the call holds room for one until it ends."""
         return self._parsed(requests)
 
@@ -347,7 +347,7 @@ def _answer_stream(
                 ) as responses:
                     while (response := await room.until_closed(anext(responses, None))) is not None:
                         if caller is not None:
-                            caller.look_again()
+                            caller.recheck()
                         part = _serialized(response)
                         taken = entrance.admission.intake.answer(sender, len(part))
                         try:

@@ -48,7 +48,7 @@ class Sender(NamedTuple):
 
 
 @dataclass(slots=True)
-class Parts:
+class FairShares:
     """An amount that parties share.
 
     Half of it is kept for them in equal parts, whether they have come yet or not. Of the other half
@@ -88,7 +88,7 @@ class _Share:
     """The open calls and bytes of one caller."""
 
     party: Hashable
-    calls: "set[Room]" = field(default_factory=set)
+    calls: "set[OpenCall]" = field(default_factory=set)
     held_bytes: int = 0
     waiting: "deque[asyncio.Future[None]]" = field(default_factory=deque)
     """Calls without room, in the order they came; done once they have it."""
@@ -125,13 +125,13 @@ class Intake:
         self.message_s = message_s
         self._bytes_each, self._calls_each = bytes_each, calls_each
         self._patience_s = patience_s
-        self._bytes, self._calls = Parts(bytes_all, parties), Parts(calls_all, parties)
-        self._answered = Parts(bytes_all // 2, parties)  # gRPC makes a copy
+        self._bytes, self._calls = FairShares(bytes_all, parties), FairShares(calls_all, parties)
+        self._answered = FairShares(bytes_all // 2, parties)  # gRPC makes a copy
         self._answered_each = Counter[Hashable]()
         self._shares: dict[Hashable, _Share] = {}
 
     @asynccontextmanager
-    async def open(self, sender: Sender) -> "AsyncIterator[Room]":
+    async def open(self, sender: Sender) -> "AsyncIterator[OpenCall]":
         """Count a call for as long as it is open, and hold room for its messages.
 
         Raises:
@@ -143,7 +143,7 @@ class Intake:
         share = self._shares.setdefault(caller, _Share(party))
         if len(share.calls) >= self._calls_each:
             raise _overloaded(f"{len(share.calls)} calls of this caller are open")
-        room = Room(self, share, check)
+        room = OpenCall(self, share, check)
         self._calls.take(party, 1)
         share.calls.add(room)
         try:
@@ -186,7 +186,7 @@ class Intake:
         """Who has calls open."""
         return tuple(self._shares)
 
-    def look_again(self, caller: Hashable) -> None:
+    def recheck(self, caller: Hashable) -> None:
         """Close the open calls that a caller may not make any more."""
         share = self._shares.get(caller)
         for room in share.calls if share else ():
@@ -274,7 +274,7 @@ class Closable:
 
 
 @dataclass(slots=True, eq=False)
-class Room(Closable):
+class OpenCall(Closable):
     """An open call and the bytes that it holds of its caller's share."""
 
     _intake: Intake

@@ -399,7 +399,7 @@ class ConnectionWatch:
     _flooders: dict[Address, str] = field(default_factory=dict)
     """Who floods from each address, in words."""
 
-    def let_in(self, peer: str, count: int) -> None:
+    def expect_bytes(self, peer: str, count: int) -> None:
         """Note that so many more bytes may come from a peer, for a call that was let in.
 
         Fewer when `count` is negative.

@@ -13,7 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.node.services.updates import updates_of
-from twinledger.node.services.visibility import Sight
+from twinledger.node.services.visibility import Visibility
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import PropertyClaim, StateClaim
 from twinledger.twins.state_kinds import Readers, StateLeafKind, kind_of, twin_leaf_kind
@@ -21,19 +21,19 @@ from twinledger.v1 import twin_service_pb2 as pb
 
 
 @dataclass(slots=True)
-class ProofSight:
-    """One caller's sight, for proofs. Used in one thread, for one call."""
+class ProofVisibility:
+    """One caller's visibility, for proofs. Used in one thread, for one call."""
 
-    sight: Sight
+    visibility: Visibility
     _blocks: dict[int, dict[int, bool]] = field(default_factory=dict)
 
     def require_twin(self, twin_id: TwinId) -> None:
         """Refuse a twin that is hidden or not there, alike, with TWIN_NOT_FOUND."""
-        self.sight.load(twin_id)
+        self.visibility.load(twin_id)
 
     def knows(self, twin_id: TwinId) -> bool:
         """Whether a twin is there, and shows itself to the caller."""
-        return self.sight.knows(twin_id)
+        return self.visibility.knows(twin_id)
 
     def readable_keys(self, twin_id: TwinId, keys: Iterable[bytes]) -> list[bytes]:
         """Return those keys of a twin's tree that the caller may read."""
@@ -42,11 +42,11 @@ class ProofSight:
     def reads(self, twin_id: TwinId, key: bytes) -> bool:
         """Whether the caller may read a key of a twin's tree; BAD_REQUEST for an unknown kind."""
         kind = twin_leaf_kind(key, Code.BAD_REQUEST)
-        return self.sight.reads_kind(kind, twin_id, key.decode("ascii", "replace"))
+        return self.visibility.reads_kind(kind, twin_id, key.decode("ascii", "replace"))
 
     def require_whole(self) -> None:
         """Refuse a caller from whom something is hidden, with ACCESS_DENIED."""
-        if not self.sight.whole:
+        if not self.visibility.whole:
             raise _denied("it is for admins and auditors")
 
     def require_state(self, key: bytes) -> None:
@@ -55,18 +55,18 @@ class ProofSight:
         Raises:
             LedgerError: ACCESS_DENIED, also for a key of no known kind; BAD_TWIN_ID.
         """
-        if self.sight.whole:
+        if self.visibility.whole:
             return
         kind = kind_of(key, Code.ACCESS_DENIED)
         if kind.readers is Readers.EVERYONE:
             return
         of_twin = isinstance(kind, StateLeafKind) and kind.readers is not Readers.NOBODY_ELSE
-        if not (of_twin and self.sight.reads_kind(kind, _twin_in(key, kind.prefix))):
+        if not (of_twin and self.visibility.reads_kind(kind, _twin_in(key, kind.prefix))):
             raise _denied("a value that is not shown to this identity")
 
     def require_no_neighbour(self, claim: StateClaim | PropertyClaim) -> None:
         """Refuse proofs of absence that would show another key to who may not read everything."""
-        if self.sight.whole:
+        if self.visibility.whole:
             return
         for raw in _absences(claim):
             if StateProof.decode(raw).end is End.OTHER_LEAF:
@@ -78,7 +78,7 @@ class ProofSight:
         Raises:
             LedgerError: PRUNED when its body is not kept any more.
         """
-        if self.sight.whole:
+        if self.visibility.whole:
             return True
         if height not in self._blocks:
             self._blocks[height] = self._judge_block(height)
@@ -87,19 +87,19 @@ class ProofSight:
     def _judge_block(self, height: int) -> dict[int, bool]:
         """Of each transaction that updated twins: whether the caller may see it."""
         judged: dict[int, bool] = {}
-        for update in updates_of(self.sight.state.block(height)):
+        for update in updates_of(self.visibility.state.block(height)):
             index = update.origin.cursor.index
-            own = self.sight.who.identity in update.origin.authors
+            own = self.visibility.reader.identity in update.origin.authors
             seen = own or self._sees(update)
             judged[index] = judged.get(index, True) and seen
         return judged
 
     def _sees(self, update: pb.TwinUpdate) -> bool:
-        return self.knows(TwinId(update.twin_id)) and self.sight.update(update) == update
+        return self.knows(TwinId(update.twin_id)) and self.visibility.update(update) == update
 
     def signed(self, transaction: bytes) -> bool:
         """Whether the caller itself is an author of a transaction, and so knows all of it."""
-        return self.sight.whole or self.sight.who.identity in _authors(transaction)
+        return self.visibility.whole or self.visibility.reader.identity in _authors(transaction)
 
 
 def _authors(raw: bytes) -> Sequence[str]:

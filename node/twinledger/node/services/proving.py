@@ -10,9 +10,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller
 from twinledger.node.certifying.heads import Heads
-from twinledger.node.services.judged_claims import JudgedClaims
-from twinledger.node.services.proof_visibility import ProofSight
-from twinledger.node.services.visibility import Sight
+from twinledger.node.services.permitted_claims import PermittedClaims
+from twinledger.node.services.proof_visibility import ProofVisibility
+from twinledger.node.services.visibility import Visibility
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
@@ -122,7 +122,7 @@ class Proving:
         caller: Caller,
     ) -> pb.ProveResponse:
         builder = Builder(ProvenSnapshot(reader), self.paths, certificate.raw, under_size)
-        judged = JudgedClaims(builder, ProofSight(Sight.of(caller, reader)))
+        judged = PermittedClaims(builder, ProofVisibility(Visibility.of(caller, reader)))
         kind = request.WhichOneof("claim") or ""
         claim = judged.claim(kind, getattr(request, kind))
         if not under_size:

@@ -23,7 +23,7 @@ from twinledger.node.calls.readers import Readers, serialized
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.services.rendering import twin_message
 from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
-from twinledger.node.services.visibility import Sight
+from twinledger.node.services.visibility import Visibility
 from twinledger.node.services.watchers import Watcher, Watchers
 from twinledger.queries.trace import Direction, trace
 from twinledger.storage.chain.reader import ChainReader
@@ -87,8 +87,8 @@ class TwinService:
 
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
-            sight = Sight.of(caller, state)
-            twin = _seen(sight, sight.load(names.twin_id(request.twin_id)))
+            visibility = Visibility.of(caller, state)
+            twin = _seen(visibility, visibility.load(names.twin_id(request.twin_id)))
             return serialized(pb.GetTwinResponse(twin=twin, height=state.applied_height or 0))
 
     @rpc(Audience.PER_CALLER, FIELDS)
@@ -97,7 +97,7 @@ class TwinService:
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             rest = _twins(state, request.prefix, request.after_id)
-            found, next_after_id = _page(rest, request, size, Sight.of(caller, state))
+            found, next_after_id = _page(rest, request, size, Visibility.of(caller, state))
             return pb.ListTwinsResponse(
                 twins=[twin_message(twin) for twin in found],
                 next_after_id=next_after_id,
@@ -109,11 +109,11 @@ class TwinService:
         """Return a page of a twin's updates."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
-            sight = Sight.of(caller, state)
-            twin = sight.load(names.twin_id(request.twin_id))
+            visibility = Visibility.of(caller, state)
+            twin = visibility.load(names.twin_id(request.twin_id))
             updates = self.updates.history(state, twin.twin_id, request.after_version, size)
             return pb.GetHistoryResponse(
-                updates=[sight.update(update) for update in updates],
+                updates=[visibility.update(update) for update in updates],
                 current_version=twin.version,
                 height=state.applied_height or 0,
             )
@@ -171,11 +171,11 @@ class TwinService:
         """Return what the caller may read of updates, by the rules that hold now."""
         parts = list[bytes]()
         with self.chain.snapshot() as state:
-            sight = Sight.of(caller, state)
+            visibility = Visibility.of(caller, state)
             for update, raw in updates:
-                if not (sight.whole or sight.knows(TwinId(update.twin_id))):
+                if not (visibility.whole or visibility.knows(TwinId(update.twin_id))):
                     continue
-                readable = sight.update(update)
+                readable = visibility.update(update)
                 if readable is update:
                     parts.append(raw)
                 elif readable.HasField("operation"):
@@ -186,7 +186,7 @@ class TwinService:
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
         """Return a twin's policy."""
         with self.chain.snapshot() as state:
-            return _policy(Sight.of(caller, state), request)
+            return _policy(Visibility.of(caller, state), request)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def explain_access(
@@ -194,7 +194,7 @@ class TwinService:
     ) -> pb.ExplainAccessResponse:
         """Return which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
-            return _explain(Sight.of(caller, state), request)
+            return _explain(Visibility.of(caller, state), request)
 
     def _start(self, request: pb.WatchRequest) -> _Place:
         if not request.HasField("after"):
@@ -210,10 +210,13 @@ def _behind(height: int) -> pb.Cursor:
     return pb.Cursor(height=height, index=WHOLE_BLOCK)
 
 
-def _seen(sight: Sight, twin: Twin) -> pb.Twin:
-    every = properties(sight.state, twin.twin_id)
-    edges = relationships(sight.state, twin.twin_id)
-    seen, related = sight.properties(twin, every), sight.relationships(twin.twin_id, edges)
+def _seen(visibility: Visibility, twin: Twin) -> pb.Twin:
+    every = properties(visibility.state, twin.twin_id)
+    edges = relationships(visibility.state, twin.twin_id)
+    seen, related = (
+        visibility.properties(twin, every),
+        visibility.relationships(twin.twin_id, edges),
+    )
     message = twin_message(twin, seen, related)
     message.partial = len(seen) + len(related) < len(every) + len(edges)
     return message
@@ -225,7 +228,7 @@ def _twins(state: ChainReader, prefix: str, after: str) -> Iterator[Twin]:
 
 
 def _page(
-    twins_after: Iterable[Twin], request: pb.ListTwinsRequest, size: int, sight: Sight
+    twins_after: Iterable[Twin], request: pb.ListTwinsRequest, size: int, visibility: Visibility
 ) -> tuple[list[Twin], str]:
     """Return a page and where the next begins; the page may be short when few twins match.
 
@@ -236,7 +239,7 @@ def _page(
     for looked_at, twin in enumerate(twins_after):
         if last and (len(found) == size or looked_at >= _LIST_SCAN):
             return found, last
-        if sight.shows(twin):
+        if visibility.shows(twin):
             last = twin.twin_id
             if _matches(twin, request):
                 found.append(twin)
@@ -251,52 +254,52 @@ def _matches(twin: Twin, request: pb.ListTwinsRequest) -> bool:
     )
 
 
-def _policy(sight: Sight, request: pb.GetAccessRequest) -> pb.GetAccessResponse:
+def _policy(visibility: Visibility, request: pb.GetAccessRequest) -> pb.GetAccessResponse:
     """Return as much of a twin's policy as the caller may see."""
-    twin = sight.load(names.twin_id(request.twin_id))
-    policy = sight.access(twin).policy
+    twin = visibility.load(names.twin_id(request.twin_id))
+    policy = visibility.access(twin).policy
     rules = [
         rule
         for rule in policy.rules
-        if sight.sees_rule(twin.twin_id, rule.path, [rule.subject.text])
+        if visibility.sees_rule(twin.twin_id, rule.path, [rule.subject.text])
     ]
     sign_offs = [
         each
         for each in policy.sign_offs
-        if sight.sees_rule(twin.twin_id, each.path, [party.text for party in each.parties])
+        if visibility.sees_rule(twin.twin_id, each.path, [party.text for party in each.parties])
     ]
     return pb.GetAccessResponse(
         owner=twin.owner,
         rules=[_rule_message(rule) for rule in rules],
         sign_offs=[_sign_off_message(each) for each in sign_offs],
         partial=len(rules) < len(policy.rules) or len(sign_offs) < len(policy.sign_offs),
-        height=sight.state.applied_height or 0,
+        height=visibility.state.applied_height or 0,
     )
 
 
-def _explain(sight: Sight, request: pb.ExplainAccessRequest) -> pb.ExplainAccessResponse:
+def _explain(visibility: Visibility, request: pb.ExplainAccessRequest) -> pb.ExplainAccessResponse:
     """Return what an identity may do at a path, and the rule that decides each.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND or ACCESS_DENIED.
     """
-    twin = sight.load(names.twin_id(request.twin_id))
-    path = read_path(request.path, load_consortium(sight.state).limits.max_path_depth)
-    access = sight.access(twin)
-    who = _asked_about(sight, access, request.identity)
+    twin = visibility.load(names.twin_id(request.twin_id))
+    path = read_path(request.path, load_consortium(visibility.state).limits.max_path_depth)
+    access = visibility.access(twin)
+    who = _asked_about(visibility, access, request.identity)
     return pb.ExplainAccessResponse(
         decisions=[_decision(access, who, permission, path) for permission in Permission],
-        height=sight.state.applied_height or 0,
+        height=visibility.state.applied_height or 0,
     )
 
 
-def _asked_about(sight: Sight, access: Access, identity: str) -> IdentityRecord:
-    if identity in ("", sight.who.identity):
-        return sight.who
-    may_ask = access.decide(sight.who, Permission.ADMINISTER, WHOLE_TWIN).allowed
-    if not (sight.whole or may_ask):
+def _asked_about(visibility: Visibility, access: Access, identity: str) -> IdentityRecord:
+    if identity in ("", visibility.reader.identity):
+        return visibility.reader
+    may_ask = access.decide(visibility.reader, Permission.ADMINISTER, WHOLE_TWIN).allowed
+    if not (visibility.whole or may_ask):
         raise LedgerError(Code.ACCESS_DENIED, "it is for who administers the twin")
-    record = find_identity(sight.state, names.identity(identity))
+    record = find_identity(visibility.state, names.identity(identity))
     if record is None:
         raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)
     return record
@@ -357,8 +360,8 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
     if direction is None:
         raise LedgerError(Code.BAD_REQUEST, "direction is downstream or upstream")
     with chain.snapshot() as state:
-        sight = Sight.of(caller, state)
-        start = sight.load(names.twin_id(request.twin_id))
+        visibility = Visibility.of(caller, state)
+        start = visibility.load(names.twin_id(request.twin_id))
         try:
             found = trace(
                 start.twin_id,
@@ -366,8 +369,8 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
                 request.max_depth or _DEFAULT_DEPTH,
                 frozenset(request.names),
                 request.max_twins or _DEFAULT_TWINS,
-                lambda twin_id: _outgoing(sight, TwinId(twin_id)),
-                lambda twin_id: _incoming(sight, TwinId(twin_id)),
+                lambda twin_id: _outgoing(visibility, TwinId(twin_id)),
+                lambda twin_id: _incoming(visibility, TwinId(twin_id)),
             )
         except ValueError as error:
             raise LedgerError(Code.BAD_REQUEST, str(error)) from error
@@ -382,17 +385,17 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
         )
 
 
-def _outgoing(sight: Sight, twin_id: TwinId) -> Iterable[tuple[str, str]]:
+def _outgoing(visibility: Visibility, twin_id: TwinId) -> Iterable[tuple[str, str]]:
     """The relationships the caller may read, to twins that show themselves to it."""
-    edges = sight.relationships(twin_id, relationships(sight.state, twin_id))
-    return ((edge.name, edge.target_id) for edge in edges if sight.knows(edge.target_id))
+    edges = visibility.relationships(twin_id, relationships(visibility.state, twin_id))
+    return ((edge.name, edge.target_id) for edge in edges if visibility.knows(edge.target_id))
 
 
-def _incoming(sight: Sight, twin_id: TwinId) -> Iterable[tuple[str, str]]:
+def _incoming(visibility: Visibility, twin_id: TwinId) -> Iterable[tuple[str, str]]:
     return (
         (name, source)
-        for name, source in sight.state.incoming(twin_id)
-        if sight.relates(TwinId(source), name, twin_id) and sight.knows(TwinId(source))
+        for name, source in visibility.state.incoming(twin_id)
+        if visibility.relates(TwinId(source), name, twin_id) and visibility.knows(TwinId(source))
     )
 
 

@@ -25,25 +25,25 @@ from twinledger.v1 import twin_service_pb2 as pb
 
 
 @dataclass(slots=True)
-class Sight:
+class Visibility:
     """The twins of one state, as one identity may see them."""
 
     state: ChainReader
-    who: IdentityRecord
+    reader: IdentityRecord
     time_us: int
     _access: dict[TwinId, Access | None] = field(default_factory=dict)
 
     @classmethod
     def of(cls, caller: Caller, state: ChainReader) -> Self:
-        """Return what a caller sees; raises what `Caller.look_again` does."""
-        caller.look_again()
+        """Return what a caller sees; raises what `Caller.recheck` does."""
+        caller.recheck()
         height = state.applied_height or 0
         return cls(state, caller.record, max(caller.now_us(), state.header(height).time_us))
 
     @property
     def whole(self) -> bool:
         """Whether nothing is hidden from the caller."""
-        return self.who.role in READ_ALL
+        return self.reader.role in READ_ALL
 
     def load(self, twin_id: TwinId) -> Twin:
         """Return a twin, or raise TWIN_NOT_FOUND, alike whether it is hidden or was never there."""
@@ -54,12 +54,12 @@ class Sight:
 
     def shows(self, twin: Twin) -> bool:
         """Whether the caller may read anything of a twin."""
-        return self.whole or self.access(twin).shows(self.who)
+        return self.whole or self.access(twin).shows(self.reader)
 
     def knows(self, twin_id: TwinId) -> bool:
         """Whether a twin is there, and shows itself to the caller."""
         access = self._find(twin_id)
-        return access is not None and (self.whole or access.shows(self.who))
+        return access is not None and (self.whole or access.shows(self.reader))
 
     def access(self, twin: Twin) -> Access:
         """Return the rules of a twin."""
@@ -122,13 +122,13 @@ class Sight:
         """Whether the caller may see a rule: it administers the path, or the rule means it."""
         return (
             self.whole
-            or any(_means(text, self.who) for text in subjects)
+            or any(_means(text, self.reader) for text in subjects)
             or self._may(twin_id, Permission.ADMINISTER, path)
         )
 
     def _may(self, twin_id: TwinId, permission: Permission, path: str) -> bool:
         access = self._find(twin_id)
-        return access is not None and access.decide(self.who, permission, path).allowed
+        return access is not None and access.decide(self.reader, permission, path).allowed
 
     def _find(self, twin_id: TwinId) -> Access | None:
         if twin_id not in self._access:

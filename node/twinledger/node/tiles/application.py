@@ -1,7 +1,7 @@
 """The HTTP side: who asks, what is answered, and how a refusal is said.
 
 Whoever asks shows a read token made for ``METHOD``, as ``Authorization: Bearer`` and base64url. It
-passes the same door as every call; a stranger is told nothing, not even which paths there are.
+passes the same authenticator as every call; a stranger is told nothing, not even which paths there are.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from starlette.routing import Route
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import METADATA_KEY, TILES_METHOD, TOKEN_BYTES_MAX
-from twinledger.node.calls.authentication import Door
+from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.calls.intake import Gate
 from twinledger.node.calls.methods import Audience
 from twinledger.node.tiles.answers import Answer, Tiles
@@ -43,14 +43,14 @@ _STATUSES: Final = {
 logger = logging.getLogger(__name__)
 
 
-def application(tiles: Tiles, door: Door, gate: Gate | None = None) -> Starlette:
-    """Return the application; every path is behind the door."""
+def application(tiles: Tiles, authenticator: Authenticator, gate: Gate | None = None) -> Starlette:
+    """Return the application; every path is behind the authenticator."""
     places = gate or Gate(MAX_REQUESTS)
 
     async def answer(request: Request) -> Response:
         try:
             with places:
-                door.enter(TILES_METHOD, _AUDIENCE, _token(request))
+                authenticator.enter(TILES_METHOD, _AUDIENCE, _token(request))
                 found = await asyncio.to_thread(tiles.answer, request.path_params["path"])
         except LedgerError as error:
             return _refusal(error)
@@ -63,7 +63,7 @@ def application(tiles: Tiles, door: Door, gate: Gate | None = None) -> Starlette
 
 
 def _token(request: Request) -> list[tuple[str, bytes]]:
-    """The token of a request, as the door looks for it."""
+    """The token of a request, as the authenticator looks for it."""
     shown = request.headers.getlist("authorization")
     if not shown:
         return []

@@ -12,7 +12,7 @@ from hypercorn.config import Config, Sockets
 
 from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import Credential
-from twinledger.node.calls.authentication import Door
+from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.tiles.answers import Tiles
 from twinledger.node.tiles.application import application
 from twinledger.node.tiles.listener import Listener, listen
@@ -34,11 +34,16 @@ class TileServer:
     """Open from `open` until `run` is cancelled."""
 
     def __init__(
-        self, address: str, tiles: Tiles, door: Door, shown: Shown | None, most_connections: int
+        self,
+        address: str,
+        tiles: Tiles,
+        authenticator: Authenticator,
+        shown: Shown | None,
+        most_connections: int,
     ) -> None:
         """`shown` is None where nothing is encrypted."""
         self._address, self._most_connections = address, most_connections
-        self._application: Any = application(tiles, door)
+        self._application: Any = application(tiles, authenticator)
         self._shown = shown
         self._listener: Listener | None = None
 

@@ -121,7 +121,11 @@ def admission(
     intake: Intake, expect_bytes: ExpectBytes | None = None, readers: Readers | None = None
 ) -> Admission:
     return Admission(
-        intake=intake, door=None, readers=readers, expect_bytes=expect_bytes, on_refusal=None
+        intake=intake,
+        authenticator=None,
+        readers=readers,
+        expect_bytes=expect_bytes,
+        on_refusal=None,
     )
 
 
@@ -250,7 +254,7 @@ def test_an_answer_that_finds_no_room_is_no_refusal_of_what_it_is_about(
     """The transactions are on the ledger by then."""
     unused = cast("Any", object())
     method = Method(Audience.PER_CALLER, FIELDS, submits=submits)
-    entrance = Entrance("/", method, replace(admission(port()), door=unused))
+    entrance = Entrance("/", method, replace(admission(port()), authenticator=unused))
     sender, answer = Sender("a/device", "a", lambda: None), bytes(1 << 20)
     with refused(code):
         for _ in range(1000):
@@ -317,6 +321,6 @@ def test_a_service_that_is_declared_wrongly_is_not_served(changed: Any, reason: 
 
 
 def test_a_method_for_anybody_is_not_served_beside_those_that_take_tokens() -> None:
-    with_tokens = replace(admission(port()), door=cast("Any", object()))
+    with_tokens = replace(admission(port()), authenticator=cast("Any", object()))
     with pytest.raises(LedgerError, match="is for anyone who connects"):
         service_handler(Slow(), with_tokens)

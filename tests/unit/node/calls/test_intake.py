@@ -13,7 +13,7 @@ from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from twinledger.consortium.storing import bury_member
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import Intake, Parts, Room, Sender
+from twinledger.node.calls.intake import Intake, FairShares, OpenCall, Sender
 from twinledger.node.serving import Ports
 
 FOR_EVER_S = 1e6
@@ -38,7 +38,7 @@ def intake(
 
 def call(
     port: Intake, caller: str, party: str = "", check: Callable[[], None] = lambda: None
-) -> AbstractAsyncContextManager[Room]:
+) -> AbstractAsyncContextManager[OpenCall]:
     return port.open(Sender(caller, party or caller, check))
 
 
@@ -79,7 +79,7 @@ async def test_whatever_others_have_open_a_party_gets_the_part_that_is_kept_for_
 
 
 def test_a_party_leaves_as_much_as_it_takes_of_what_is_kept_for_nobody() -> None:
-    parts = Parts(800, lambda: 4)
+    parts = FairShares(800, lambda: 4)
     parts.take("greedy", 300)  # its own 100, and half of 400
     assert not parts.fits("greedy", 1)
     assert parts.fits("other", 200)
@@ -185,11 +185,11 @@ async def test_open_calls_of_a_caller_end_when_it_loses_its_rights() -> None:
 
     waiting = [asyncio.create_task(wait(caller)) for caller in ("gone", "gone", "other")]
     await settled()
-    port.look_again("gone")
+    port.recheck("gone")
     await settled()
     assert not any(each.done() for each in waiting)
     revoked = True
-    port.look_again("gone")
+    port.recheck("gone")
     for each in waiting[:2]:
         with pytest.raises(LedgerError, match="revoked"):
             await each
@@ -213,11 +213,11 @@ async def test_open_calls_of_all_of_a_member_end_when_it_is_removed() -> None:
     assert sorted(looked_at) == ["a/admin", "a/device"]
 
 
-def leave(_: Room) -> None:
+def leave(_: OpenCall) -> None:
     """The one who waits goes before there is room."""
 
 
-def make_room(room: Room) -> None:
+def make_room(room: OpenCall) -> None:
     """The one who waits goes just as it is its turn."""
     room.keep(0)
 
@@ -225,7 +225,7 @@ def make_room(room: Room) -> None:
 @pytest.mark.parametrize("just_before", [leave, make_room])
 @looped
 async def test_who_goes_while_it_waits_leaves_nothing_behind(
-    just_before: Callable[[Room], None],
+    just_before: Callable[[OpenCall], None],
 ) -> None:
     port = intake(each=10, patience_s=FOR_EVER_S)
     async with call(port, "device") as room:

@@ -241,7 +241,7 @@ async def test_a_stranger_that_sends_without_end_is_hung_up_on_but_no_client_and
     )
     watching = asyncio.create_task(watch.run())
     _, client = await asyncio.open_connection("127.0.0.1", for_clients)
-    watch.let_in(own_name(client), 32 * (1 << 16))
+    watch.expect_bytes(own_name(client), 32 * (1 << 16))
     _, node = await asyncio.open_connection("127.0.0.1", for_nodes)
     for _ in range(64):
         for each in (client, node):

@@ -31,7 +31,7 @@ from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.trees.state_proof import End, StateProof
-from twinledger.node.calls.authentication import Caller, Door
+from twinledger.node.calls.authentication import Caller, Authenticator
 from twinledger.node.calls.methods import Audience
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.clock import Clock
@@ -122,13 +122,15 @@ class Ledger(Chain):
     ) -> pb.ProveResponse:
         """What the node answers; the newest certificate that it knows is of its newest block."""
         store = self.stored.store
-        door = Door(store, self.genesis.chain_id, "utility-1", "utility", Clock(lambda: START_US))
+        authenticator = Authenticator(
+            store, self.genesis.chain_id, "utility-1", "utility", Clock(lambda: START_US)
+        )
         record = find_identity(store, who.identity)
         assert record is not None
         heads = cast("Heads", SimpleNamespace(certificate=certificate or self.certificate))
         paths = ChangePaths(Book([], []), self.genesis.body, partial(find_endorsement, store))
         return Proving(store, heads, paths).prove(
-            message, Caller(door, record, Audience.PER_CALLER)
+            message, Caller(authenticator, record, Audience.PER_CALLER)
         )
 
 

@@ -27,7 +27,7 @@ from twinledger.v1 import twin_service_pb2 as pb
 AUDITOR: Any = SimpleNamespace(
     sender=sender(),
     record=SimpleNamespace(identity=IdentityName("utility/auditor"), role=Role.AUDITOR),
-    look_again=lambda: None,
+    recheck=lambda: None,
     now_us=lambda: 0,
 )
 """Reads everything."""

@@ -59,7 +59,7 @@ def proving(chain: Chain) -> Proving:
 def prove(chain: Chain, request: pb.ProveRequest) -> bytes:
     """A bundle, as an auditor is given it."""
     record = SimpleNamespace(role=Role.AUDITOR)
-    auditor: Any = SimpleNamespace(record=record, look_again=lambda: None, now_us=lambda: 0)
+    auditor: Any = SimpleNamespace(record=record, recheck=lambda: None, now_us=lambda: 0)
     return proving(chain).prove(request, auditor).bundle
 
 

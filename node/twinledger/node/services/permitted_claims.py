@@ -8,7 +8,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.methods import page_size
-from twinledger.node.services.proof_visibility import ProofSight
+from twinledger.node.services.proof_visibility import ProofVisibility
 from twinledger.proofs.building import reads as read_builder
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import history_claim, transaction_claim
@@ -20,11 +20,11 @@ MAX_ASKED: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class JudgedClaims:
+class PermittedClaims:
     """Claims of one builder, for one caller."""
 
     builder: Builder
-    sight: ProofSight
+    visibility: ProofVisibility
 
     def claim(self, kind: str, asked: Any) -> Claim:
         """Return the claim of a kind, named as the field of ProveRequest.
@@ -43,7 +43,7 @@ class JudgedClaims:
         twin_id = self._twin(asked.twin_id)
         whole = self.builder.twin_claim(twin_id, _height(asked))
         keys = [leaf.key for leaf in whole.leaves]
-        readable = self.sight.readable_keys(twin_id, keys)
+        readable = self.visibility.readable_keys(twin_id, keys)
         if len(readable) == len(keys):
             return whole
         if not asked.readable:
@@ -53,26 +53,26 @@ class JudgedClaims:
     def property(self, asked: pb.PropertyClaim) -> Claim:
         """One property or relationship, or that there is none."""
         twin_id, key = self._twin(asked.twin_id), asked.key.encode()
-        if not self.sight.reads(twin_id, key):
+        if not self.visibility.reads(twin_id, key):
             raise _denied("it is hidden from this identity")
         claim = self.builder.property_claim(twin_id, key, _height(asked))
-        self.sight.require_no_neighbour(claim)
+        self.visibility.require_no_neighbour(claim)
         return claim
 
     def absent(self, asked: pb.AbsentClaim) -> Claim:
         """That there is no such twin. Who does not see every twin cannot be told that."""
         twin_id = names.twin_id(asked.twin_id)
-        if not self.sight.knows(twin_id):
-            self.sight.require_whole()
+        if not self.visibility.knows(twin_id):
+            self.visibility.require_whole()
         return self.builder.absent_claim(twin_id, _height(asked))
 
     def history(self, asked: pb.HistoryClaim) -> Claim:
         """A passport, without the transactions that the caller may not see."""
         twin_id = self._twin(asked.twin_id)
-        shows = self.sight.shows_transaction
+        shows = self.visibility.shows_transaction
         claim = history_claim(self.builder, twin_id, _height(asked), shows)
         keys = [leaf.key for leaf in claim.leaves]
-        if len(self.sight.readable_keys(twin_id, keys)) < len(keys):
+        if len(self.visibility.readable_keys(twin_id, keys)) < len(keys):
             raise _denied("a part of the twin is hidden from this identity")
         return claim
 
@@ -92,22 +92,22 @@ class JudgedClaims:
         if place is None:
             raise _not_found(asked.transaction_id)
         raw = self.builder.chain.transactions(place.height)[place.transaction_index]
-        sees = self.sight.shows_transaction(place.height, place.transaction_index)
-        if not (sees or self.sight.signed(raw)):
+        sees = self.visibility.shows_transaction(place.height, place.transaction_index)
+        if not (sees or self.visibility.signed(raw)):
             raise _not_found(asked.transaction_id)
         return transaction_claim(self.builder, asked.transaction_id)
 
     def block(self, asked: pb.BlockClaim) -> Claim:
         """A whole block."""
-        self.sight.require_whole()
+        self.visibility.require_whole()
         return read_builder.block_claim(self.builder, asked.height)
 
     def state(self, asked: pb.StateClaim) -> Claim:
         """Values of the state."""
         for key in _bounded(asked.keys):
-            self.sight.require_state(key)
+            self.visibility.require_state(key)
         claim = read_builder.state_claim(self.builder, asked.keys, _height(asked))
-        self.sight.require_no_neighbour(claim)
+        self.visibility.require_no_neighbour(claim)
         return claim
 
     def parts(self, asked: pb.PartsClaim) -> Claim:
@@ -116,41 +116,41 @@ class JudgedClaims:
         wanted: dict[TwinId, list[bytes]] = {}
         for part in asked.twins:
             twin_id = names.twin_id(part.twin_id)
-            if self.sight.knows(twin_id):
-                keys = self.sight.readable_keys(twin_id, [key.encode() for key in part.keys])
+            if self.visibility.knows(twin_id):
+                keys = self.visibility.readable_keys(twin_id, [key.encode() for key in part.keys])
                 wanted.setdefault(twin_id, []).extend(keys)
         return read_builder.parts_claim(self.builder, wanted, _height(asked))
 
     def updates(self, asked: pb.UpdatesClaim) -> Claim:
         """The transactions of a twin's updates that the caller may see."""
         twin_id, size = self._twin(asked.twin_id), page_size(asked.page_size)
-        shows = self.sight.shows_transaction
+        shows = self.visibility.shows_transaction
         return read_builder.updates_claim(self.builder, twin_id, asked.after_version, size, shows)
 
     def block_transactions(self, asked: pb.BlockTransactionsClaim) -> Claim:
         """Some transactions of a block that the caller may see."""
-        indexes, shows = _bounded(asked.indexes), self.sight.shows_transaction
+        indexes, shows = _bounded(asked.indexes), self.visibility.shows_transaction
         return read_builder.block_transactions_claim(self.builder, asked.height, indexes, shows)
 
     def _twin(self, text: str) -> TwinId:
         twin_id = names.twin_id(text)
-        self.sight.require_twin(twin_id)
+        self.visibility.require_twin(twin_id)
         return twin_id
 
 
-_MAKERS: Final[dict[str, Callable[[JudgedClaims, Any], Claim]]] = {
-    "head": JudgedClaims.head,
-    "twin": JudgedClaims.twin,
-    "property": JudgedClaims.property,
-    "absent": JudgedClaims.absent,
-    "history": JudgedClaims.history,
-    "silence": JudgedClaims.silence,
-    "transaction": JudgedClaims.transaction,
-    "block": JudgedClaims.block,
-    "state": JudgedClaims.state,
-    "parts": JudgedClaims.parts,
-    "updates": JudgedClaims.updates,
-    "block_transactions": JudgedClaims.block_transactions,
+_MAKERS: Final[dict[str, Callable[[PermittedClaims, Any], Claim]]] = {
+    "head": PermittedClaims.head,
+    "twin": PermittedClaims.twin,
+    "property": PermittedClaims.property,
+    "absent": PermittedClaims.absent,
+    "history": PermittedClaims.history,
+    "silence": PermittedClaims.silence,
+    "transaction": PermittedClaims.transaction,
+    "block": PermittedClaims.block,
+    "state": PermittedClaims.state,
+    "parts": PermittedClaims.parts,
+    "updates": PermittedClaims.updates,
+    "block_transactions": PermittedClaims.block_transactions,
 }
 
 
