@@ -5,4 +5,4 @@ from pathlib import Path
 
 from twinledger.node.main import run
 
-sys.exit(run(Path(sys.argv[sys.argv.index("--config") + 1]), knows=frozenset({1, 2})))
+sys.exit(run(Path(sys.argv[sys.argv.index("--config") + 1]), protocol_versions=frozenset({1, 2})))

@@ -141,7 +141,7 @@ class Site:
         with DataFolder.open(settings.node.data_dir, min_free_bytes=1) as folder:
             again = True
             while again:
-                self.node = await Node.start(folder, settings, given=peers)
+                self.node = await Node.start(folder, settings, peer_profile=peers)
                 try:
                     again = await self.node.run_until(self.stop)
                     await self.node.close()

@@ -24,7 +24,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.maintenance import key_rotation
 from twinledger.node.peers.vote_signatures import NodeSignatures, sign_with
 from twinledger.node.services.ledger_service import LedgerService
-from twinledger.node.services.outcomes import Known, Outcomes
+from twinledger.node.services.outcomes import Outcomes, Result
 
 
 @pytest.fixture
@@ -272,7 +272,7 @@ def test_a_write_that_one_node_answers_late_and_others_refuse_is_not_refused(
     late, caller = world.leader, replace(world.leader, machine=Machine("caller"))
     following = Outcomes.next
 
-    async def never_answer(outcomes: Outcomes) -> Known:
+    async def never_answer(outcomes: Outcomes) -> Result:
         known = await following(outcomes)
         if ON.get() is late.machine:
             caller.machine.ahead_s = -3_600

@@ -1,18 +1,28 @@
 """The running node: one asyncio process that orders, stores, executes and serves.
 
-Everything that decides lives elsewhere and is pure (consensus, ledger, execution); this folder only
-moves values between those cores, the disk, the network and the clients. It never changes what a
-block means. One event loop owns the consensus core and the pool; whatever takes long runs in
-threads besides it (assembly names them all).
+The decisions are made elsewhere, by pure code (consensus, ledger, execution). This package only
+moves values between those cores, the disk, the network and the clients; it never changes what a
+block means. One event loop owns the consensus core and the pool. Slow work runs in the threads of
+`assembly.Threads`.
 
-Read in this order: main (start and stop), configuration, resources (what was there before),
-assembly (the parts), running (their tasks), serving (the ports); then the parts: replica (the loop
-around the core), node_records, node_keys and validity (who the nodes are and what they show),
-node_signatures (how they sign votes), shutting_out (whom the operator no longer lets in), ports
-(who may connect), open_files and connections (how many may), barring and channelz (who floods, and
-is kept out), dialling, transport, consensus_wire and peer_bounds (between nodes), pool and
-preparation (what waits, and the checks made meanwhile), submission, proposer (how it gets ordered),
-leader_watch, its alarms and bans (what becomes of a leader that does not), applier, feed and
-watchers (who is told), pieces (how long work lets others in), reads, updates, disk_watch; and
-services/ (what clients call).
+A node starts in these steps:
+
+    main: reads the `configuration`, sets up the `logs`, and turns errors into exit codes.
+    resources: opens the keys and the stores, and checks them against each other.
+    assembly: builds the working parts and routes the events between them.
+    serving: puts the services on the two ports.
+    running: runs the parts' tasks and shuts them down. `Node.start` calls the three steps above.
+
+The folders, in the order in which a transaction passes them:
+
+    listening: opens the ports and defends them against floods of connections.
+    calls: authenticates and bounds every call before its handler runs.
+    services: the handlers of the RPCs.
+    ordering: the pool, the loop around Raft, and the execution of committed blocks.
+    peers: the streams to the other nodes.
+    certifying: signs heads and gathers their certificates.
+
+Beside that path are `snapshots`, `monitoring` (disk, clocks, the leader) and `tiles` (the history
+tree over HTTP). `clock`, `keys_in_use`, `message_parts` and `open_files` are shared. The layers in
+pyproject.toml say which may import which.
 """

@@ -305,12 +305,12 @@ class Parts:
 
 
 def diallings(resources: Resources) -> list[tuple[NodeId, Dialling]]:
-    """How every other node is dialled now."""
-    elsewhere, records = resources.configuration.peers.root, resources.records
+    """Returns the current address and certificates for dialling each other node."""
+    overrides, records = resources.configuration.peers.root, resources.records
     own = tuple(records.presentable_to_peers(resources.held.held))
 
     def dialling(node: Node) -> Dialling:
-        address = elsewhere.get(node.node_id, node.peer_address)
+        address = overrides.get(node.node_id, node.peer_address)
         if records.insecure:
             return Dialling(address, None)
         return Dialling(address, usable_certificates(node), own)

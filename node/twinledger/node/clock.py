@@ -1,12 +1,12 @@
-"""What time it is: for everything in a node that needs the time of day.
+"""The node's time of day, agreed with the other nodes.
 
-A machine's clock may be wrong, and nobody there notices. So nodes send each other clock signals, as
-NTP (RFC 5905) does, and each goes by the median of all clocks that it can ask, its own included. As
-long as most are right so is every node, whatever its own machine says.
+A machine's clock can be wrong without anyone noticing. So nodes exchange clock signals, as NTP (RFC
+5905) does, and each uses the median of all clocks that it knows, including its own. As long as most
+clocks are right, every node has the right time.
 
-Each clock is kept as how far it is ahead of this machine's timer, which nobody sets. If a machine's
-clock leaps, only its own vote changes; and the clock of a node that is off or cut off counts as it
-was, for nobody could else tell whose is wrong when two are left.
+Each clock is stored as its offset from this machine's timer, which cannot be set. If a machine's
+clock jumps, only its own vote changes. The clock of a node that is down or unreachable keeps
+counting with its last offset: otherwise two remaining nodes could not tell whose clock is wrong.
 """
 
 import time
@@ -19,23 +19,23 @@ from twinledger.consensus import NodeId
 from twinledger.v1.peer_service_pb2 import ClockSignal
 
 SIGNAL_S: Final = 2.0
-"""Between two signals to a node."""
+"""The interval between two signals to a node."""
 _ROUND_TRIP_US_MAX: Final = 2_000_000
-"""A slower signal says too little about the time."""
+"""A signal with a longer round trip is too imprecise to use."""
 _KEPT: Final = 8
-"""Measurements of one clock: the one that travelled fastest counts."""
+"""The number of measurements kept for each clock. The one with the shortest round trip is used."""
 WRONG_US: Final = 2_000_000
-"""A clock that is further from the others is to be set."""
+"""A clock that differs from the others by more than this needs to be set."""
 _YIELDS_US_MAX: Final = 600_000_000
-"""How far back a leader dates its blocks for a node whose clock is behind."""
+"""The most that a leader dates its blocks back for a node whose clock is behind."""
 _COMPARING_US: Final = 10_000_000
-"""By then a node that starts has heard those that are up, and all know of a clock that was set."""
+"""The time in which a starting node hears all running ones, and all learn that a clock was set."""
 _DRIFT_US: Final = 20_000
-"""How far two clocks that nobody sets come apart while so many are made, at most."""
+"""The most that two clocks drift apart during `_KEPT` measurements, if neither is set."""
 
 
 def machine_us() -> int:
-    """Return what this machine's clock says, in microseconds since 1970."""
+    """Returns this machine's clock, in microseconds since 1970."""
     return time.time_ns() // 1000
 
 
@@ -45,24 +45,24 @@ def _timer_us() -> int:
 
 
 class _Measurement(NamedTuple):
-    """A clock as one signal told it, and at most half the round trip wrong."""
+    """The offset of a clock by one signal. Its error is at most half the round trip."""
 
     ahead_us: int
-    """How far it is ahead of this machine's timer."""
+    """How far the clock is ahead of this machine's timer."""
     round_trip_us: int
 
     def agrees(self, other: "_Measurement") -> bool:
-        """Return whether both can be of one clock that was not set in between."""
+        """Returns whether both measurements fit one clock that was not set in between."""
         error_us = (self.round_trip_us + other.round_trip_us) // 2 + _DRIFT_US
         return abs(self.ahead_us - other.ahead_us) <= error_us
 
 
 @dataclass(slots=True)
 class _PeerClock:
-    """What the signals of one node say."""
+    """The measurements of one peer's clock."""
 
     newest: tuple[int, int] | None = None
-    """Its timer in its newest signal, and this machine's when that came."""
+    """The peer's timer in its newest signal, and this machine's timer when that arrived."""
     measurements: deque[_Measurement] = field(default_factory=lambda: deque(maxlen=_KEPT))
 
     @property
@@ -70,59 +70,61 @@ class _PeerClock:
         return min(self.measurements, key=lambda each: each.round_trip_us, default=None)
 
     def measure(self, signal: ClockSignal, timer_us: int) -> None:
-        """Take a signal that came now and echoes one of this node's."""
+        """Records a signal that has just arrived and that echoes one of this node's."""
         round_trip_us = timer_us - signal.echoed_us - signal.held_us
         if not 0 <= round_trip_us <= _ROUND_TRIP_US_MAX:
             return
         new = _Measurement(signal.time_us + round_trip_us // 2 - timer_us, round_trip_us)
-        if not all(new.agrees(kept) for kept in self.measurements):
+        if not all(new.agrees(earlier) for earlier in self.measurements):
             self.measurements.clear()
         self.measurements.append(new)
 
 
 @dataclass(slots=True)
 class Clock:
-    """The clock of a node. Any thread may read the time; the rest is the event loop's."""
+    """A node's clock. Any thread may read the time; only the event loop may do the rest."""
 
     machine_us: Callable[[], int] = machine_us
     timer_us: Callable[[], int] = _timer_us
     _peers: dict[NodeId, _PeerClock] = field(default_factory=dict)
     _gone: dict[NodeId, int] = field(default_factory=dict)
-    """How far the clocks of those were ahead of this machine's timer to whom there is no stream."""
+    """The last offsets from this machine's timer of the nodes to which there is no stream."""
     _others: Mapping[NodeId, int] = field(default_factory=dict)
-    """How far the clocks of the other nodes are ahead of it."""
+    """The offsets from this machine's timer of all other clocks that count."""
     _confirmed_at_us: int = field(init=False)
-    """This machine's timer when most clocks last confirmed the time; at first, at the start."""
+    """This machine's timer when most clocks last confirmed the time, or else at start-up."""
 
     def __post_init__(self) -> None:
-        """Begin to compare clocks."""
+        """Starts comparing clocks."""
         self._confirmed_at_us = self.timer_us()
 
     def now_us(self) -> int:
-        """Return the time, in microseconds since 1970: data for blocks, never for safety."""
+        """Returns the time in microseconds since 1970. Safety never depends on it."""
         timer_us = self.timer_us()
         return timer_us + self._median(self.machine_us() - timer_us)
 
     def block_time_us(self, others: Collection[NodeId], needed: int, lead_us: int) -> int | None:
-        """Return the time for a new block: of two middle clocks the one that is behind.
+        """Returns the time for a new block: of two middle clocks, the one that is behind.
 
-        A node that goes by that one would else withhold the block, and of two nodes neither knows
-        whose clock is right. A liar can use this to keep alive what has expired, so it has a bound.
+        Otherwise a node that follows the slower clock would withhold the block, and with two nodes
+        neither knows whose clock is right. A liar could use this to keep expired things alive, so
+        the amount is bounded.
 
-        None unless so many of the others are known to go by clocks that this time leads by so
-        little. What a leader has in its log it cannot take back: they would withhold it, and all
-        that comes after it, until its time has come, however soon the wrong clock is set.
+        Returns None unless `needed` of the `others` are known to use a time that this one exceeds
+        by at most `lead_us`. A leader cannot take a block back out of its log. The others would
+        withhold it, and all later ones, until its time has come, even if the wrong clock is
+        corrected at once.
         """
         timer_us = self.timer_us()
         own = self.machine_us() - timer_us
         low, high = self._middle(own)
         ahead_us = max(low, self._median(own) - _YIELDS_US_MAX)
         clocks = [self._others[node] for node in others if node in self._others]
-        taking = sum(ahead_us - min(max(each, low), high) <= lead_us for each in clocks)
-        return timer_us + ahead_us if taking >= needed else None
+        accepting = sum(ahead_us - min(max(each, low), high) <= lead_us for each in clocks)
+        return timer_us + ahead_us if accepting >= needed else None
 
     def _median(self, own: int) -> int:
-        """Return how far the time is ahead of this machine's timer, if its clock is so by `own`."""
+        """Returns the agreed time's offset from the timer, given the offset `own` of this clock."""
         low, high = self._middle(own)
         return min(max(own, low), high)
 
@@ -131,17 +133,17 @@ class Clock:
         return every[(len(every) - 1) // 2], every[len(every) // 2]
 
     def machine_ahead_us(self) -> int:
-        """Return how far this machine's clock is ahead of the time."""
+        """Returns how far this machine's clock is ahead of the agreed time."""
         own = self.machine_us() - self.timer_us()
         return own - self._median(own)
 
     def ahead_us(self) -> dict[NodeId, int]:
-        """Return how far the clock of each connected node is ahead of the time."""
+        """Returns how far the clock of each connected node is ahead of the agreed time."""
         ahead_us = self.now_us() - self.timer_us()
         return {node: best.ahead_us - ahead_us for node, best in self._best().items()}
 
     def source(self) -> str:
-        """Return by what this node knows the time, for a sentence that judges a clock by it."""
+        """Returns the source of this node's time in words, for messages about a wrong clock."""
         if not self._others:
             return "this node's time"
         if self.is_confirmed():
@@ -149,18 +151,18 @@ class Clock:
         return "this node's time, which most clocks do not confirm"
 
     def is_comparing(self) -> bool:
-        """Return whether the next signals may move the time: after a start, or a clock's leap."""
+        """Returns whether the next signals may move the time, as after a start or a jump."""
         recent = self.timer_us() - self._confirmed_at_us < _COMPARING_US
         return recent and not self.is_confirmed()
 
     def is_confirmed(self) -> bool:
-        """Return whether most clocks agree with the time."""
+        """Returns whether most clocks are close to the agreed time."""
         own = self.machine_us() - self.timer_us()
         every, now = (own, *self._others.values()), self._median(own)
         return 2 * sum(abs(each - now) <= WRONG_US for each in every) > len(every) > 1
 
     def signal(self, node: NodeId) -> ClockSignal:
-        """Return the signal that a node is to get at this moment."""
+        """Returns the signal to send to a node now."""
         timer_us = self.timer_us()
         signal = ClockSignal(time_us=self.machine_us(), timer_us=timer_us)
         peer = self._peers.get(node)
@@ -170,7 +172,7 @@ class Clock:
         return signal
 
     def received(self, node: NodeId, signal: ClockSignal) -> bool:
-        """Take a signal of a node; return whether it is the first, which is answered at once."""
+        """Records a node's signal. Returns whether it is the first, which is answered at once."""
         timer_us, peer = self.timer_us(), self._peers.setdefault(node, _PeerClock())
         first, peer.newest = peer.newest is None, (signal.timer_us, timer_us)
         if signal.HasField("echoed_us"):
@@ -179,20 +181,20 @@ class Clock:
         return first
 
     def lost(self, node: NodeId) -> None:
-        """Measure a node no more: there is no stream to it. Its clock counts as it was."""
+        """Stops measuring a node whose stream is down. Its clock keeps its last offset."""
         peer = self._peers.pop(node, None)
         if peer is not None and peer.best is not None:
             self._gone[node] = peer.best.ahead_us
             self._count()
 
     def forget(self, node: NodeId) -> None:
-        """Count the clock of a node no more: it is not on record."""
+        """Stops counting the clock of a node that is no longer in the node records."""
         self._peers.pop(node, None)
         self._gone.pop(node, None)
         self._count()
 
     def round_trips(self) -> dict[NodeId, float]:
-        """Return how many seconds a message took to each node and back, last time."""
+        """Returns the last measured round trip to each node, in seconds."""
         return {
             node: peer.measurements[-1].round_trip_us / 1e6
             for node, peer in self._peers.items()
@@ -207,8 +209,8 @@ class Clock:
         self._gone = {node: ahead for node, ahead in self._gone.items() if node not in measured}
         others = self._gone | measured
         if self._gone and len(others) > 1 and len(others) % 2:
-            # An even number of clocks can tie, and one less bears as many wrong ones. The one that
-            # was heard longest ago is left out: it may have been set since.
+            # An even number of clocks can tie, and one fewer tolerates as many wrong ones. Leave
+            # out the one that was heard longest ago: it may have been set since.
             del others[next(iter(self._gone))]
         self._others = others
         if self.is_confirmed():

@@ -13,13 +13,13 @@ Address = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9.\-\[\]:]+:[0-9]
 
 
 class _Section(BaseModel):
-    """A table of the file: unknown keys are errors, since a mistyped key must not pass for set."""
+    """A table of the file. Unknown keys are errors, so that a mistyped key is noticed."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
 class NodeSection(_Section):
-    """Who this node is and where its things lie; paths are relative to the file."""
+    """The node's id and the locations of its files. Paths are relative to the settings file."""
 
     id: str
     data_dir: Path = Path("data")
@@ -31,13 +31,13 @@ class NodeSection(_Section):
 
 
 class KeysSection(_Section):
-    """Where the node's own keys lie; relative to the file."""
+    """The folder of the node's own keys, relative to the settings file."""
 
     folder: Path = Path("keys")
 
 
 class ListenSection(_Section):
-    """Where it listens."""
+    """The addresses at which the node listens."""
 
     client: Address
     peer: Address
@@ -54,14 +54,14 @@ class ConnectionsSection(_Section):
 
 
 class TransportSection(_Section):
-    """How it talks to others."""
+    """The encryption of connections."""
 
     insecure: bool = False
-    """Plaintext, to and from whoever asks: only for a devnet on one machine."""
+    """Use plaintext and do not authenticate peers. Only for a devnet on one machine."""
 
 
 class PoolSection(_Section):
-    """How much may wait here to be ordered."""
+    """The limits of the pool of pending transactions."""
 
     max_transactions: int = Field(default=20_000, ge=1)
     max_bytes: int = Field(default=64 << 20, ge=1 << 20)
@@ -72,24 +72,24 @@ class StorageSection(_Section):
 
     min_free_mib: int = Field(default=256, ge=1)
     kept_heights: int = Field(default=KEPT_HEIGHTS, ge=0)
-    """Heights before the newest whose states stay provable."""
+    """The number of heights before the newest whose states stay provable."""
     snapshot_every: int = Field(default=10_000, ge=0)
-    """Blocks between two snapshots at least; 0 for none."""
+    """The least number of blocks between two snapshots; 0 for no snapshots."""
     keep_blocks: int = Field(default=0, ge=0)
-    """Blocks whose bodies and receipts are kept; 0 for all."""
+    """The number of blocks whose bodies and receipts are kept; 0 for all."""
 
 
 class ConsensusSection(_Section):
-    """Consensus in time: a tick, and how many of them a heartbeat and an election take."""
+    """The timing of consensus: the length of a tick, and heartbeats and elections in ticks."""
 
     tick_ms: int = Field(default=20, ge=1, le=1000)
     heartbeat_ticks: int = Field(default=3, ge=1)
     election_ticks: int = Field(default=15, ge=2)
     max_blocks_in_flight: int = Field(default=4, ge=1)
     order_within_s: float = Field(default=30.0, ge=0.1, le=3600)
-    """How long a leader may take to order what it is given, before that is an alarm."""
+    """How long a leader may take to order a transaction before that raises an alarm."""
     follow_few: bool = False
-    """Whether this node helps few others to lead, though it knows that more have to agree."""
+    """Whether this node helps a few others elect a leader although it knows of a larger quorum."""
 
 
 class HeadsSection(_Section):
@@ -105,13 +105,13 @@ class TilesSection(_Section):
 
 
 class PeersSection(RootModel[dict[str, Address]]):
-    """Where to dial other nodes, by node id, when it is not where the ledger says: behind a NAT."""
+    """Addresses of other nodes, by node id, that override those on the ledger (as behind a NAT)."""
 
     root: dict[str, Address] = {}
 
 
 class LogSection(_Section):
-    """What is written to standard error, as JSON lines."""
+    """The JSON lines written to standard error."""
 
     level: Annotated[str, StringConstraints(pattern="^(debug|info|warning|error)$")] = "info"
 
@@ -134,7 +134,7 @@ class Configuration(_Section):
 
 
 def load(path: Path) -> Configuration:
-    """Read and check a configuration file; its relative paths become absolute.
+    """Reads and checks a configuration file, and makes its relative paths absolute.
 
     Raises:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.

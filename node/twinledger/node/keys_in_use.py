@@ -27,7 +27,7 @@ class HeldTransports:
     """
 
     def __init__(self, folder: Path, ask: AskPassphrase, held: Iterable[Credential]) -> None:
-        """`held` are the keys read at start-up; `ask` unseals keys that are added later."""
+        """Starts with the keys `held` at start-up; `ask` unseals keys that are added later."""
         self._folder, self._ask = folder, ask
         self._read: list[tuple[Path, int, int]] | None = None
         self.held = tuple(held)
@@ -70,10 +70,10 @@ class KeysLeft:
     keys: NodeKeys
     height: int = -1
 
-    def executed(self, height: int, before: Node | None, after: Node | None) -> None:
+    def executed(self, height: int, previous: Node | None, current: Node | None) -> None:
         """Called with the node's record before and after each block.
 
         Later changes of the record are ignored: heads from then on may already need the next key.
         """
-        if self.keys.are_of(before) and not self.keys.are_of(after):
+        if self.keys.are_of(previous) and not self.keys.are_of(current):
             self.height = height

@@ -12,15 +12,15 @@ _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asc
 
 
 class JsonFormatter(logging.Formatter):
-    """Time, level, logger, node and message, then whatever `extra` gave."""
+    """A formatter of time, level, logger, node and message, followed by the fields of `extra`."""
 
     def __init__(self, node_id: str) -> None:
-        """`node_id` stands in every line: logs of many nodes are read together."""
+        """Puts `node_id` into every line, because logs of many nodes are read together."""
         super().__init__()
         self._node_id = node_id
 
     def format(self, record: logging.LogRecord) -> str:
-        """Return the line for a record."""
+        """Returns the line for a record."""
         line: dict[str, object] = {
             "time": datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds"),
             "level": record.levelname.lower(),
@@ -35,16 +35,16 @@ class JsonFormatter(logging.Formatter):
 
 
 def is_news(record: logging.LogRecord) -> bool:
-    """Whether a record tells more than that a client left before it had its answer.
+    """Returns False for a record that only says that a client left before its answer.
 
-    gRPC takes that for an error, with a traceback: anybody could fill a disk with them.
+    gRPC logs that as an error with a traceback, so anyone could fill the disk with such records.
     """
     error = record.exc_info[1] if record.exc_info else None
     return not isinstance(error, grpc.aio.BaseError) or isinstance(error, grpc.aio.UsageError)
 
 
 def configure_logs(node_id: str, level: str) -> None:
-    """Send every log of this process to standard error."""
+    """Sends all logs of this process to standard error."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(JsonFormatter(node_id))
     handler.addFilter(is_news)

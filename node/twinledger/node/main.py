@@ -1,4 +1,4 @@
-"""Starts a node, runs it until it is told to stop or must, and says why it ended.
+"""Starts a node, runs it until it is stopped or fails, and reports why it ended.
 
 Exit codes (sysexits.h): 0 stopped when asked, 65 its data is damaged or it diverged, 70 a fault of
 this program, 74 the disk failed, 75 temporary (disk full, too many files open), 78 configuration.
@@ -27,8 +27,8 @@ from twinledger.storage.disk.failure import StorageFailure
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.last_exit import LastExit
 
-_HAND_OVER_S: Final = 0.0005
-"""After so long a busy thread hands the interpreter to the event loop; Python's own is 5 ms."""
+_SWITCH_INTERVAL_S: Final = 0.0005
+"""How soon a busy thread yields the interpreter to the event loop. Python's default is 5 ms."""
 
 EX_DATAERR: Final = 65
 EX_SOFTWARE: Final = 70
@@ -62,39 +62,45 @@ logger = logging.getLogger(__name__)
 
 def run(
     config_path: Path,
-    ask: AskPassphrase = passphrase_of_environment,
+    ask_passphrase: AskPassphrase = passphrase_of_environment,
     peers: Path | None = None,
-    knows: Collection[int] = KNOWN_VERSIONS,
+    protocol_versions: Collection[int] = KNOWN_VERSIONS,
 ) -> int:
-    """Run a node in the foreground; return the process's exit code.
+    """Runs a node in the foreground and returns the process's exit code.
 
-    `ask` gets the passphrase of its keys, should they be sealed; `peers` is a profile with newer
-    certificates of the other nodes than this node's ledger has; `knows` are the protocol versions
-    that it can execute.
+    Args:
+        config_path: The node's settings.
+        ask_passphrase: Returns the passphrase of the node's keys, if they are sealed.
+        peers: A profile with newer certificates of the other nodes than this node's ledger has.
+        protocol_versions: The versions that this node can execute.
     """
     try:
         configuration = load(config_path)
-        given = Profile.load(peers) if peers else None
+        peer_profile = Profile.load(peers) if peers else None
     except LedgerError as error:
-        return _say(_last_exit_of(error))
+        return _report(_last_exit_of(error))
     configure_logs(configuration.node.id, configuration.log.level)
-    # A library's crash ends the process without a word of ours: this leaves its stack in the log.
+    # A crash in a library ends the process silently. This leaves its stack in the log.
     faulthandler.enable()
     raise_limit()
-    sys.setswitchinterval(_HAND_OVER_S)
+    sys.setswitchinterval(_SWITCH_INTERVAL_S)
     try:
         with DataFolder.open(
             configuration.node.data_dir,
             min_free_bytes=configuration.storage.min_free_mib << 20,
         ) as folder:
-            last_exit = _run_in(lambda: Node.start(folder, configuration, ask, given, knows))
+            last_exit = _run_to_exit(
+                lambda: Node.start(
+                    folder, configuration, ask_passphrase, peer_profile, protocol_versions
+                )
+            )
             folder.write_last_exit(last_exit)
     except (LedgerError, StorageFailure) as error:
         last_exit = _last_exit_of(error)
-    return _say(last_exit)
+    return _report(last_exit)
 
 
-def _run_in(start: Callable[[], Awaitable[Node]]) -> LastExit:
+def _run_to_exit(start: Callable[[], Awaitable[Node]]) -> LastExit:
     try:
         asyncio.run(_run(start))
     except (LedgerError, StorageFailure) as error:
@@ -116,17 +122,17 @@ async def _run(start: Callable[[], Awaitable[Node]]) -> None:
     again = True
     while again:
         node = await start()
-        _spare_garbage_collection()
+        _freeze_garbage_collection()
         try:
             again = await node.run_until(stop)
         finally:
             await node.close()
 
 
-def _spare_garbage_collection() -> None:
-    """Have the garbage collector look no more at what is there now, most of it code.
+def _freeze_garbage_collection() -> None:
+    """Excludes all current objects, mostly code, from future garbage collections.
 
-    While it looks at all objects, which takes tens of milliseconds, nothing else runs.
+    A full collection takes tens of milliseconds, during which nothing else runs.
     """
     gc.unfreeze()
     gc.collect()
@@ -149,7 +155,7 @@ def _last_exit_of(error: BaseException) -> LastExit:
     return LastExit(error.code, error.message, error.next_step, exit_code, machine_us())
 
 
-def _say(last_exit: LastExit) -> int:
+def _report(last_exit: LastExit) -> int:
     if last_exit.exit_code:
         sys.stderr.write(f"{last_exit.code}: {last_exit.sentence} {last_exit.next_step}\n")
     return int(last_exit.exit_code)

@@ -1,8 +1,8 @@
-"""Counts the parts of a serialized message, so that one with too many is never parsed.
+"""Counts the parts (fields and elements) of a serialized message before it is parsed.
 
-Two bytes are enough for a part, and each part costs the parser memory and time, in which the whole
-node stands still: a message of 60 MiB can hold 31 million. Bytes alone would bound that only if
-messages were too small to carry transactions.
+A part needs only two bytes, so a message of 60 MiB can hold 31 million. Each costs the parser
+memory and time, during which the whole node stands still. A limit on bytes alone would prevent that
+only if messages were too small to carry transactions.
 """
 
 from dataclasses import dataclass
@@ -13,12 +13,12 @@ from google.protobuf.descriptor import Descriptor
 from twinledger.ledger.errors import Code, LedgerError
 
 PARTS_MAX: Final = 5_000
-"""Of one request, at any depth. The most that any needs are 1,024 log entries of four parts."""
+"""The limit for one request, at any depth. The largest need is 1,024 log entries of four parts."""
 UNCOUNTED_BYTES: Final = 64 << 10
-"""So small a message is parsed, whatever it is full of, in less time than its parts are counted."""
+"""A message this small is parsed faster than its parts are counted, whatever it contains."""
 
 _MORE: Final = 0x80
-"""A byte of a number from this on is followed by another."""
+"""The continuation bit of a varint."""
 _NUMBER_BITS: Final = 70
 _VARINT, _FIXED_64, _LENGTH, _GROUP, _GROUP_END, _FIXED_32 = range(6)
 _SKIPPED: Final = {_FIXED_64: 8, _GROUP: 0, _GROUP_END: 0, _FIXED_32: 4}
@@ -26,19 +26,19 @@ _SKIPPED: Final = {_FIXED_64: 8, _GROUP: 0, _GROUP_END: 0, _FIXED_32: 4}
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """Which fields of a message hold messages, by their numbers."""
+    """The fields of a message that hold messages, by field number."""
 
     nested: "dict[int, Shape]"
 
     @classmethod
     def of(cls, kind: Descriptor) -> "Shape":
-        """Return the shape of a message type, which must not contain itself."""
+        """Returns the shape of a message type, which must not contain itself."""
         messages = ((each.number, each.message_type) for each in kind.fields)
         return cls({number: cls.of(each) for number, each in messages if each is not None})
 
 
 def check_parts(raw: bytes, shape: Shape, most: int = PARTS_MAX) -> None:
-    """Refuse a message with more than `most` parts, without reading further than those.
+    """Refuses a message with more than `most` parts, and reads no further than those.
 
     Raises:
         LedgerError: TOO_LARGE; MALFORMED for what no parser would take.
@@ -51,42 +51,42 @@ def check_parts(raw: bytes, shape: Shape, most: int = PARTS_MAX) -> None:
         raise LedgerError(Code.MALFORMED, "a message that ends too early") from None
 
 
-def _count(raw: bytes, at: int, end: int, shape: Shape, parts: int, most: int) -> int:
-    """Return `parts` and those between two positions."""
-    while at < end:
+def _count(raw: bytes, position: int, end: int, shape: Shape, parts: int, most: int) -> int:
+    """Returns `parts` plus the number of parts between two positions."""
+    while position < end:
         parts += 1
         if parts > most:
             raise LedgerError(Code.TOO_LARGE, f"it has more than {most} parts")
-        tag, at = _number(raw, at)
+        tag, position = _number(raw, position)
         kind = tag & 7
         if kind == _LENGTH:
-            size, at = _number(raw, at)
-            if at + size > end:
+            size, position = _number(raw, position)
+            if position + size > end:
                 raise LedgerError(Code.MALFORMED, "a part that is longer than its message")
             inner = shape.nested.get(tag >> 3)
             if inner is not None:
-                parts = _count(raw, at, at + size, inner, parts, most)
-            at += size
+                parts = _count(raw, position, position + size, inner, parts, most)
+            position += size
         elif kind == _VARINT:
-            _, at = _number(raw, at)
+            _, position = _number(raw, position)
         elif kind in _SKIPPED:
-            at += _SKIPPED[kind]
+            position += _SKIPPED[kind]
         else:
             raise LedgerError(Code.MALFORMED, f"wire type {kind}")
     return parts
 
 
-def _number(raw: bytes, at: int) -> tuple[int, int]:
-    """Return the number at a position, and the position after it."""
-    value = raw[at]
-    at += 1
+def _number(raw: bytes, position: int) -> tuple[int, int]:
+    """Returns the varint at a position, and the position after it."""
+    value = raw[position]
+    position += 1
     if value < _MORE:
-        return value, at
+        return value, position
     value -= _MORE
     for shift in range(7, _NUMBER_BITS, 7):
-        byte = raw[at]
-        at += 1
+        byte = raw[position]
+        position += 1
         if byte < _MORE:
-            return value | byte << shift, at
+            return value | byte << shift, position
         value |= (byte - _MORE) << shift
     raise LedgerError(Code.MALFORMED, "a number that does not end")

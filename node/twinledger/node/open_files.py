@@ -1,8 +1,8 @@
-"""How many files this process may have open, and who gets how many of them.
+"""The limit of open files, and each port's share of it.
 
-A connection is an open file. Whoever can open connections without end takes away those that the
-databases need, and a node that cannot open its files is lost. So each port has a share of its own,
-and all shares together leave a reserve.
+A connection is an open file. Unlimited connections would use up the files that the databases need,
+and a node that cannot open its files fails. So each port has its own share, and the shares together
+leave a reserve.
 """
 
 import logging
@@ -16,13 +16,13 @@ from twinledger.node.configuration import ConnectionsSection
 from twinledger.storage.disk.failure import OutOfFiles
 
 _ENOUGH: Final = 65_536
-"""More than all shares and the reserve; a greater limit helps nothing."""
+"""More than all shares and the reserve together, so a higher limit is of no use."""
 _DATABASES: Final = 5
 """LevelDB keeps up to a fifth of the limit open for reading (util/env_posix.cc, MaxOpenFiles)."""
 _OWN: Final = 128
 """Logs, threads and listeners take some 40; the rest is for streams to peers, and for snapshots."""
 _LEAST: Final = 64
-"""For connections: below it a node is of no use."""
+"""The fewest connections with which a node is of any use."""
 _LEAST_LIMIT: Final = (_OWN + _LEAST) * _DATABASES // (_DATABASES - 1)
 _PAUSE_S: Final = 0.1
 _TRIES: Final = 100
@@ -34,9 +34,9 @@ logger = logging.getLogger(__name__)
 
 
 def raise_limit() -> None:
-    """Raise the limit of open files as far as the machine lets this process.
+    """Raises the limit of open files as far as the machine allows.
 
-    To be called before the first database is opened: LevelDB looks at the limit only once.
+    Call it before the first database is opened: LevelDB reads the limit only once.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = _ENOUGH if hard == resource.RLIM_INFINITY else min(hard, _ENOUGH)
@@ -45,7 +45,7 @@ def raise_limit() -> None:
 
 
 def shares_of(wanted: ConnectionsSection) -> ConnectionsSection:
-    """Return how many connections each port may hold: as many as is wanted, or as the limit bears.
+    """Returns how many connections each port may hold: as configured, or as the limit allows.
 
     Raises:
         LedgerError: CONFIG_INVALID when the limit is too low for any node.
@@ -54,8 +54,8 @@ def shares_of(wanted: ConnectionsSection) -> ConnectionsSection:
     limit = _ENOUGH if soft == resource.RLIM_INFINITY else soft
     room = limit - limit // _DATABASES - _OWN
     if room < _LEAST:
-        said = f"only {limit} files may be open, and a node needs {_LEAST_LIMIT} (ulimit -n)"
-        raise LedgerError(Code.CONFIG_INVALID, said)
+        detail = f"only {limit} files may be open, and a node needs {_LEAST_LIMIT} (ulimit -n)"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
     ports = {"clients": wanted.clients, "peers": wanted.peers, "tiles": wanted.tiles}
     total = sum(ports.values())
     if total <= room:
@@ -70,12 +70,12 @@ def shares_of(wanted: ConnectionsSection) -> ConnectionsSection:
 def when_files_open(
     action: Callable[Arguments, Result], *args: Arguments.args, **kwargs: Arguments.kwargs
 ) -> Result:
-    """Do what may fail because no more files can be opened, again for some seconds if it does.
+    """Runs an action, and retries it for some seconds while no more files can be opened.
 
-    For threads beside the event loop, and for what may be done twice.
+    It sleeps, so it must not run on the event loop. The action must be safe to repeat.
 
     Raises:
-        OutOfFiles: it failed to the last.
+        OutOfFiles: the last try failed too.
     """
     for _ in range(_TRIES):
         try:

@@ -1,4 +1,4 @@
-"""What a node stands on: settings, keys, data folder, the genesis file and both stores, open."""
+"""Step 1 of a node's start: opens its keys and stores, and checks them against its settings."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -36,47 +36,47 @@ Nodes: TypeAlias = Sequence[tuple[MemberName, NodeRecord]]
 
 @dataclass(frozen=True, slots=True)
 class Resources:
-    """Everything that was there before the node, checked against each other."""
+    """A node's settings, keys and open stores, checked against each other."""
 
     folder: DataFolder
     configuration: Configuration
     genesis: Genesis
     member: MemberName
-    """Who runs this node."""
+    """The member that runs this node."""
     keys: NodeKeys
-    """What this node signs with, and proves itself to others with."""
+    """The keys with which this node signs and authenticates itself."""
     held: HeldTransports
-    """What it can show to others, also when that changes."""
+    """The transport keys in the key folder, which may change while the node runs."""
     records: NodeRecords
-    """Who the others are, and what they show."""
+    """The nodes of the consortium, with their addresses and certificates."""
     stores: Stores
     memory: PeerMemory
     ledger_epoch: int
-    """The epoch of the chain when it was opened; when another begins it is opened again."""
+    """The chain's epoch when it was opened. A new epoch makes the node open it again."""
     recovery: RecoveryFile | None
-    """The recovery that this node begins with, until its own chain has the block of it."""
+    """The recovery that this node starts from, until its own chain contains its block."""
 
     @classmethod
     def open(
         cls,
         folder: DataFolder,
         configuration: Configuration,
-        ask: AskPassphrase = passphrase_of_environment,
-        given: Profile | None = None,
+        ask_passphrase: AskPassphrase = passphrase_of_environment,
+        peer_profile: Profile | None = None,
     ) -> Self:
-        """Open keys and stores; an empty chain gets the block of genesis.
+        """Opens the keys and the stores. An empty chain gets the genesis block.
 
-        `given` holds node records of a later height than this node may have reached.
+        `peer_profile` holds node records of a height that this node may not have reached yet.
 
         Raises:
             LedgerError: CONFIG_INVALID, GENESIS_MISMATCH, GENESIS_INVALID, DATA_DAMAGED;
-                KEY_MISMATCH, KEY_EXPOSED, KEY_LOCKED; WRONG_CHAIN for what is given.
+                KEY_MISMATCH, KEY_EXPOSED, KEY_LOCKED; WRONG_CHAIN for the profile.
             StorageFailure: the disk refused.
         """
         genesis = _read_genesis(folder, configuration)
-        if given is not None and given.chain_id != folder.chain_id:
-            raise LedgerError(Code.WRONG_CHAIN, f"the profile is of {given.chain_id.hex()}")
-        once = AskOnce(ask)
+        if peer_profile is not None and peer_profile.chain_id != folder.chain_id:
+            raise LedgerError(Code.WRONG_CHAIN, f"the profile is of {peer_profile.chain_id.hex()}")
+        ask_once = AskOnce(ask_passphrase)
         stores = folder.open_stores(
             kept_heights=configuration.storage.kept_heights, check_read=check_read
         )
@@ -87,7 +87,7 @@ class Resources:
             recovery = _pending_recovery(configuration, consortium, folder.chain_id)
             nodes = opened_nodes(recovery) if recovery else consortium.peers
             member, record = _record_of(nodes, folder, configuration)
-            keys = NodeKeys.load(configuration.keys.folder, record, once)
+            keys = NodeKeys.load(configuration.keys.folder, record, ask_once)
             if stores.head_mark is not None:
                 folder.next_signer.take_over(stores.head_mark, keys.witness.public_key)
         except BaseException:
@@ -99,13 +99,13 @@ class Resources:
             genesis=genesis,
             member=member,
             keys=keys,
-            held=HeldTransports(configuration.keys.folder, once, keys.transports),
+            held=HeldTransports(configuration.keys.folder, ask_once, keys.transports),
             records=NodeRecords(
                 folder.node_id,
                 nodes,
                 recovery.fork.height + 1 if recovery else stores.chain.applied_height or 0,
                 insecure=configuration.transport.insecure,
-                profile=given,
+                profile=peer_profile,
                 shut_out=shutting_out.read(folder.path),
             ),
             stores=stores,
@@ -120,11 +120,11 @@ class Resources:
         return self.recovery.epoch if self.recovery else self.ledger_epoch
 
     def limits(self) -> Limits:
-        """Return the limits that the next block is executed by."""
+        """Returns the limits under which the next block is executed."""
         return limits_of(self.stores.chain)
 
     def hello(self) -> PeerHello:
-        """What this node greets others with now."""
+        """Returns this node's current greeting to its peers."""
         return PeerHello(
             node_id=self.folder.node_id,
             chain_id=self.folder.chain_id,
@@ -136,17 +136,17 @@ class Resources:
         )
 
     def check_greeting(self, node_id: NodeId, hello: PeerHello) -> None:
-        """Refuse a node that shows less than it did before.
+        """Refuses a peer whose greeting reports less progress than an earlier one.
 
         Raises:
             LedgerError: PEER_REGRESSED.
         """
         signed_size = hello.signed_size if hello.HasField("signed_size") else None
-        shown = PeerProgress(hello.boot, hello.height, signed_size, hello.signed_root.hex())
-        self.memory.check(node_id, shown)
+        progress = PeerProgress(hello.boot, hello.height, signed_size, hello.signed_root.hex())
+        self.memory.check(node_id, progress)
 
     def _signed(self) -> dict[str, Any]:
-        """The newest head it signed, unless it may not sign."""
+        """Returns the greeting's fields of the newest signed head, if the node may sign."""
         if self.stores.head_mark is None:
             return {}
         mark = self.stores.head_mark.mark
@@ -156,10 +156,10 @@ class Resources:
 def _read_genesis(folder: DataFolder, configuration: Configuration) -> Genesis:
     path = configuration.node.genesis
     try:
-        given = path.read_bytes()
+        raw = path.read_bytes()
     except OSError as error:
         raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
-    if chain_id(given) != folder.chain_id:
+    if chain_id(raw) != folder.chain_id:
         raise LedgerError(
             Code.GENESIS_MISMATCH, f"{path} is not the genesis this data folder was made with"
         )
@@ -168,7 +168,7 @@ def _read_genesis(folder: DataFolder, configuration: Configuration) -> Genesis:
             Code.CONFIG_INVALID,
             f"the data folder belongs to {folder.node_id}, not to {configuration.node.id}",
         )
-    return Genesis.parse(given)
+    return Genesis.parse(raw)
 
 
 def _consortium(stores: Stores) -> Consortium:
@@ -179,7 +179,7 @@ def _consortium(stores: Stores) -> Consortium:
 def _pending_recovery(
     configuration: Configuration, consortium: Consortium, chain_id: bytes
 ) -> RecoveryFile | None:
-    """The recovery that this node begins with, while its own chain does not have it yet."""
+    """Returns the recovery that this node starts from, unless its chain already contains it."""
     path = configuration.node.recovery
     if path is None:
         return None
@@ -193,9 +193,9 @@ def _pending_recovery(
 
 
 def opening_term(recovery: RecoveryFile) -> Term:
-    """Return the term that every node begins an epoch in: the one after the fork's.
+    """Returns the term in which every node begins a new epoch: the one after the fork's.
 
-    No quorum has agreed to it, so nobody could show it to a node that begins with an empty log.
+    No quorum has agreed to this term, so nobody could prove it to a node with an empty log.
     """
     claim = Bundle.decode(recovery.fork.proof).claim
     header = BlockHeader.decode(claim.block.header) if isinstance(claim, HeadClaim) else None
@@ -205,22 +205,22 @@ def opening_term(recovery: RecoveryFile) -> Term:
 
 
 def opened_nodes(recovery: RecoveryFile) -> Nodes:
-    """The nodes that begin an epoch, with their members."""
+    """Returns the nodes that begin an epoch, with their members."""
     return [(each.member.name, node) for each in recovery.members for node in each.member.nodes]
 
 
 def _record_of(
     nodes: Nodes, folder: DataFolder, configuration: Configuration
 ) -> tuple[MemberName, NodeRecord]:
-    """This node's record: the ledger's, or while that has none the join file's."""
+    """Returns this node's record from the ledger or, while that has none, from the join file."""
     joining = configuration.node.join
     for member, record in (*nodes, *(_joining(joining) if joining else ())):
         if record.node_id == folder.node_id:
             return member, record
-    said = f"the ledger has no node {folder.node_id}"
+    detail = f"the ledger has no node {folder.node_id}"
     if joining is None:
-        said += ", or not any more; one that comes new names its join file in node.toml"
-    raise LedgerError(Code.CONFIG_INVALID, said)
+        detail += ", or not any more; one that comes new names its join file in node.toml"
+    raise LedgerError(Code.CONFIG_INVALID, detail)
 
 
 def _joining(path: Path) -> Nodes:

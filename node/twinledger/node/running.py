@@ -1,4 +1,4 @@
-"""A running node: its tasks, what a new block or leadership sets off, and how it ends."""
+"""A running node: its start, its tasks, and its shutdown."""
 
 import asyncio
 import importlib
@@ -27,7 +27,7 @@ from twinledger.storage.folder.data_folder import DataFolder
 _HOUSEKEEPING_S: Final = 0.2
 _LOOK_FOR_KEYS_S: Final = 1.0
 _SAVE_MEMORY_EVERY: Final = 25
-"""Beats of housekeeping, five seconds: the memory of peers helps against operators, not crashes."""
+"""Five seconds of housekeeping. The peer memory guards against operators, not crashes."""
 
 logger = logging.getLogger(__name__)
 
@@ -40,14 +40,14 @@ class Node:
     parts: Parts
     ports: Ports
     tiles: Any = None
-    """The port of the history tree's tiles, where the operator has given one."""
+    """The server of the history tree's tiles, if the operator has configured one."""
     _keys_replaced: asyncio.Event = field(default_factory=asyncio.Event)
     _keys_left: KeysLeft = field(init=False)
-    _ways_changed: asyncio.Event = field(default_factory=asyncio.Event)
+    _records_were_changed: asyncio.Event = field(default_factory=asyncio.Event)
     _epoch_opened: asyncio.Event = field(default_factory=asyncio.Event)
 
     def __post_init__(self) -> None:
-        """The record names the keys in use, or nothing is known of when it left them."""
+        """Assumes that the record names the keys in use; if not, it is unknown since when."""
         self._keys_left = KeysLeft(self.resources.keys)
 
     @classmethod
@@ -55,22 +55,22 @@ class Node:
         cls,
         folder: DataFolder,
         configuration: Configuration,
-        ask: AskPassphrase = passphrase_of_environment,
-        given: Profile | None = None,
-        knows: Collection[int] = KNOWN_VERSIONS,
+        ask_passphrase: AskPassphrase = passphrase_of_environment,
+        peer_profile: Profile | None = None,
+        protocol_versions: Collection[int] = KNOWN_VERSIONS,
     ) -> Self:
-        """Open the stores, put the parts together, and open the ports.
+        """Opens the resources, builds the parts, and opens the ports.
 
-        `given` holds node records of a later height than this node may have reached; `knows` are
-        the protocol versions that it can execute.
+        `peer_profile` holds node records of a height that this node may not have reached yet.
+        `protocol_versions` are the versions that it can execute.
 
         Raises:
-            LedgerError: what is wrong with genesis, keys, data or addresses.
+            LedgerError: the genesis file, the keys, the data or the addresses are wrong.
             StorageFailure: the disk refused.
         """
-        resources = Resources.open(folder, configuration, ask, given)
+        resources = Resources.open(folder, configuration, ask_passphrase, peer_profile)
         try:
-            parts = Parts(resources, knows)
+            parts = Parts(resources, protocol_versions)
             ports = Ports(resources, parts)
             node = cls(resources, parts, ports, _tiles(resources, parts, ports))
             resources.records.listen(node._records_changed)
@@ -86,16 +86,13 @@ class Node:
         return node
 
     async def run_until(self, stop: asyncio.Event) -> bool:
-        """Run until `stop` is set, or until this node must be put together anew.
+        """Runs until `stop` is set or the node must be rebuilt. Raises any fatal error.
 
-        That is when a snapshot has taken the place of its log, when a recovery opened another
-        epoch (other witnesses then sign under another name), and when this node's record names
-        other keys.
+        It must be rebuilt when a snapshot has replaced its log, when a recovery has opened a new
+        epoch (other witnesses then sign under another name), and when its record names other keys.
 
         Returns:
-            Whether the folder is to be opened again, and the node to go on.
-
-        Raises what must stop the node before that.
+            Whether the node must be started again from the same folder.
         """
         parts = self.parts
         async with asyncio.TaskGroup() as group:
@@ -109,7 +106,7 @@ class Node:
                 group.create_task(parts.heads.run(), name="heads"),
                 group.create_task(parts.monitors.leader.run(), name="leader watch"),
                 group.create_task(self._keep_house(), name="housekeeping"),
-                group.create_task(self._keep_ways(), name="ways to peers"),
+                group.create_task(self._follow_transport_keys(), name="transport keys"),
                 group.create_task(parts.snapshot_taker.run(), name="snapshots"),
                 group.create_task(parts.snapshot_fetcher.run(), name="snapshot fetching"),
                 group.create_task(self.ports.connections.run(), name="connections"),
@@ -119,15 +116,15 @@ class Node:
                 tasks.append(group.create_task(self.tiles.run(), name="tiles"))
             switched = parts.snapshot_fetcher.switched
             await _first_of(stop, switched, self._epoch_opened, self._keys_replaced)
-            anew = switched.is_set() or self._epoch_opened.is_set()
-            if not anew:
+            rebuild = switched.is_set() or self._epoch_opened.is_set()
+            if not rebuild:
                 await self._leave()
             for task in tasks:
                 task.cancel()
-        return (anew or self._keys_replaced.is_set()) and not stop.is_set()
+        return (rebuild or self._keys_replaced.is_set()) and not stop.is_set()
 
     async def close(self) -> None:
-        """Close ports, threads and stores, in this order."""
+        """Closes the ports, the threads and the stores, in this order."""
         self.parts.feed.close()
         self.parts.watchers.close()
         if self.tiles is not None:
@@ -138,7 +135,7 @@ class Node:
         self.resources.stores.close()
 
     async def _leave(self) -> None:
-        """Stop taking transactions and hand over leadership, so that nobody waits for a timeout."""
+        """Stops accepting transactions and hands over leadership, so nobody waits for a timeout."""
         logger.info("the node stops")
         self.parts.stopping = True
         self.ports.leave()
@@ -155,51 +152,51 @@ class Node:
             if beat % _SAVE_MEMORY_EVERY == 0 and not parts.monitors.disk.low:
                 try:
                     memory.save()
-                except OutOfFiles as failure:  # what is not saved is saved the next time
+                except OutOfFiles as failure:  # the next save catches up
                     logger.warning("peers are not noted", extra={"reason": failure.sentence})
-            # Something may wait that nothing else will wake: a refused proposal, a lost forward.
+            # Nothing else wakes the proposer after a refused proposal or a lost forward.
             self.parts.proposer.wake()
             await asyncio.sleep(_HOUSEKEEPING_S)
 
     def _look_for_keys(self) -> None:
-        """Open everything again when the record names keys that came to be in the folder.
+        """Requests a restart once the node's record names other keys that are in the key folder.
 
-        Not before the head of the block that changed them is certified: the old key is still
-        counted on for that one.
+        It waits until the head of the block that changed them is certified, because that head still
+        needs the old key.
         """
         own, keys = self.resources.records.own, self.resources.keys
         if own is None or self._keys_replaced.is_set() or keys.are_of(own):
             return
         try:
-            there = keys.replaced_by(self.resources.configuration.keys.folder, own)
+            available = keys.replaced_by(self.resources.configuration.keys.folder, own)
         except LedgerError as error:
             logger.warning("a key is unusable", extra={"reason": str(error)})
             return
-        if there and self.parts.feed.certified_height >= self._keys_left.height:
+        if available and self.parts.feed.certified_height >= self._keys_left.height:
             logger.info(
                 "the node takes new keys into use", extra={"height": self.parts.feed.height}
             )
             self._keys_replaced.set()
 
     def _records_changed(self) -> None:
-        self._ways_changed.set()
+        self._records_were_changed.set()
         self.parts.replica.transport.follow(diallings(self.resources))
 
-    async def _keep_ways(self) -> None:
-        """Use the transport keys of the folder, as they and the records change."""
+    async def _follow_transport_keys(self) -> None:
+        """Keeps the transport keys in use up to date with the key folder and the node records."""
         while True:
             with suppress(TimeoutError):
                 async with asyncio.timeout(_LOOK_FOR_KEYS_S):
-                    await self._ways_changed.wait()
-            changed = self._ways_changed.is_set()
-            self._ways_changed.clear()
+                    await self._records_were_changed.wait()
+            changed = self._records_were_changed.is_set()
+            self._records_were_changed.clear()
             try:
                 if await self.resources.held.look():
                     changed = True
                     self.parts.replica.transport.follow(diallings(self.resources))
             except LedgerError as error:
                 logger.warning("a transport key is unusable", extra={"reason": str(error)})
-            # Only now: the ports would need another server for the new key.
+            # Only after reading the keys, or the ports would need a second new server for them.
             if changed:
                 self.ports.credentials_changed()
 
@@ -211,26 +208,26 @@ class Node:
         if consortium is not None and consortium.epoch != self.resources.ledger_epoch:
             logger.info("a new epoch begins", extra={"epoch": consortium.epoch, "height": height})
             self._epoch_opened.set()
-        before = self.resources.records.own
+        previous = self.resources.records.own
         self.resources.records.executed(height, nodes)
-        self._keys_left.executed(height, before, self.resources.records.own)
+        self._keys_left.executed(height, previous, self.resources.records.own)
         await self.parts.executed(execution)
         self.ports.executed(execution.writes)
 
 
 def _tiles(resources: Resources, parts: Parts, ports: Ports) -> Any:
-    """The port of tiles. Its HTTP server is imported here, and only for a node that has one."""
+    """Returns the tile server, if one is configured. Only then is its HTTP library imported."""
     address, records = resources.configuration.tiles.listen, resources.records
     if address is None:
         return None
-    part = importlib.import_module("twinledger.node.tiles.server")
-    shown = None if records.insecure else lambda: records.presentable(resources.held.held)
+    module = importlib.import_module("twinledger.node.tiles.server")
+    credentials = None if records.insecure else lambda: records.presentable(resources.held.held)
     tiles = Tiles(resources.stores.chain, resources.keys.log, lambda: parts.heads.certificate)
-    return part.TileServer(address, tiles, ports.authenticator, shown, ports.shares.tiles)
+    return module.TileServer(address, tiles, ports.authenticator, credentials, ports.shares.tiles)
 
 
 async def _first_of(*events: asyncio.Event) -> None:
-    """Wait until one of the events is set."""
+    """Waits until one of the events is set."""
     waits = [asyncio.create_task(event.wait()) for event in events]
     try:
         await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)

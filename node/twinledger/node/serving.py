@@ -38,25 +38,25 @@ _PEER_GRACE_S: Final = 0.1
 """Streams between nodes never end by themselves."""
 
 _REQUEST_BYTES_EACH: Final = 64 << 20
-"""For the open requests of one identity, or of one node."""
+"""The limit for the open requests of one identity or one node."""
 _CLIENT_REQUEST_BYTES: Final = 1 << 30
 _PEER_UNREAD_BYTES: Final = 4 << 20
-"""A batch of the leader's is on its way while the one before it is read, however far the nodes."""
+"""Lets the leader's next batch travel while the previous one is read, however far the nodes are."""
 _PEER_CALLS: Final = 32
-"""Of one node. It has one stream to each other, and asks a few things besides."""
+"""The open calls of one peer: its one stream, and a few requests beside it."""
 _CERTIFICATES: Final = 2 * MEMBERS_MAX
-"""By which nodes may call; a record holds one or two."""
+"""The most certificates with which peers can call: a node's record holds one or two."""
 _NETWORKS: Final = 16
-"""Of strangers, for each of which a part is kept."""
-_STRANGERS_MESSAGE_S: Final = 5.0
-"""A question for health comes in one piece with its call."""
+"""The number of networks of unauthenticated callers for which a share is reserved."""
+_HEALTH_MESSAGE_S: Final = 5.0
+"""The deadline for a health request, which normally arrives together with its call."""
 _TRY_AGAIN_S: Final = 5.0
 
 logger = logging.getLogger(__name__)
 
 
 def _client_intake(authenticator: Authenticator) -> Intake:
-    """Share the port between members, and in each between its admins and its other identities."""
+    """Returns an intake that shares the port between members' admins and other identities."""
     return Intake(
         TRANSACTIONS,
         bytes_each=_REQUEST_BYTES_EACH,
@@ -66,7 +66,7 @@ def _client_intake(authenticator: Authenticator) -> Intake:
 
 
 def _health_intake() -> Intake:
-    """Bound what strangers may have open, so that it takes nothing from those who are known."""
+    """Returns a separate intake for unauthenticated calls, so they cannot crowd out others."""
     return Intake(
         TRANSACTIONS,
         bytes_each=8 * TRANSACTIONS,
@@ -74,12 +74,12 @@ def _health_intake() -> Intake:
         parties=lambda: _NETWORKS,
         calls_each=64,
         calls_all=1024,
-        message_s=_STRANGERS_MESSAGE_S,
+        message_s=_HEALTH_MESSAGE_S,
     )
 
 
 def _peer_intake() -> Intake:
-    """Give every node a share that no other can take."""
+    """Returns an intake that gives every peer a share that no other peer can use."""
     return Intake(
         ENTRIES,
         bytes_each=_REQUEST_BYTES_EACH,
@@ -162,7 +162,7 @@ class Ports:
         return ServedPort(port, address, server, self._peer_tls, _PEER_GRACE_S)
 
     async def open(self) -> None:
-        """Open both ports.
+        """Opens both ports.
 
         Raises:
             LedgerError: ADDRESS_IN_USE.
@@ -175,11 +175,11 @@ class Ports:
             raise
 
     def credentials_changed(self) -> None:
-        """Note that the node's records or its own certificates are others than before."""
+        """Notes that the node records or this node's own certificates have changed."""
         self._credentials_changed.set()
 
     async def keep_credentials(self) -> None:
-        """Have both ports use new credentials; all changes during an update make one more."""
+        """Updates both ports' credentials. Changes made during an update cause one more update."""
         while True:
             await self._credentials_changed.wait()
             self._credentials_changed.clear()
@@ -195,7 +195,7 @@ class Ports:
             await asyncio.sleep(_TRY_AGAIN_S)
 
     def _client_tls(self) -> Tls | None:
-        """Clients sign what they send: they need no certificate."""
+        """Returns TLS without client certificates: clients sign what they send."""
         records = self._resources.records
         return None if records.insecure else Tls.of(records.presentable(self._resources.held.held))
 
@@ -205,7 +205,7 @@ class Ports:
         return None if records.insecure else Tls.of(own, records.roots())
 
     def executed(self, written: Collection[bytes]) -> None:
-        """Close the open calls of identities from which a block has taken rights."""
+        """Closes the open calls of identities whose rights a block has removed."""
         for identity in identities_at(written):
             self._intake.recheck(identity)
         for member in removed_members(written):
@@ -214,11 +214,11 @@ class Ports:
                     self._intake.recheck(caller)
 
     def leave(self) -> None:
-        """Tell whoever asks for this node's health that it is going."""
+        """Makes the health service report that this node is stopping."""
         self._health.leave()
 
     async def close(self) -> None:
-        """Close both ports; calls of clients have a moment to end."""
+        """Closes both ports, after a short grace period for the calls of clients."""
         await asyncio.gather(self._clients.close(), self._peers.close())
 
 

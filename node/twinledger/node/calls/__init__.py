@@ -1,1 +1,9 @@
-"""The ``node/calls`` package."""
+"""The steps that every gRPC call passes before and after its handler.
+
+It authenticates callers, bounds their requests, and turns errors into gRPC statuses. It never knows
+what a method does: the handlers are in `services`.
+
+Read in this order: `methods` (the `@rpc` declaration), `handlers` (the path of a call),
+`authentication` (who calls), `intake` (limits on open calls and bytes), `rates` (requests per
+second), `readers` (the threads that read for callers), `shares` (each peer's share of CPU time).
+"""

@@ -1,8 +1,7 @@
-"""Finds out who calls, and whether they may: by the call's token and the newest agreed state.
+"""Authenticates and authorizes a caller, by the call's token and the newest agreed state.
 
-Who is refused is told no more than that: not the chain, nor the node, nor whether an identity is
-known. A caller that was let in is looked at again for every message of a stream, so that
-revocation cuts open streams off.
+A refused caller learns nothing else: not the chain, the node, or whether an identity exists. An
+admitted caller is checked again for every message of a stream, so revocation ends open streams.
 """
 
 from collections import OrderedDict
@@ -22,29 +21,29 @@ from twinledger.node.clock import Clock
 from twinledger.storage.chain.store import ChainStore
 
 _TOKENS_KEPT: Final = 4096
-"""Tokens whose signatures were checked: a client uses each for a while."""
+"""The size of the cache of tokens with checked signatures. A client reuses a token for a while."""
 
 
 @dataclass(slots=True)
 class Authenticator:
-    """Lets callers of one node in. Used by the event loop only."""
+    """Admits the callers of one node. Used by the event loop only."""
 
     chain: ChainStore
     chain_id: bytes
     node_id: str
     member: str
-    """Whose node this is."""
+    """The member that runs this node."""
     clock: Clock
     rates: Rates = field(default_factory=Rates)
     known_height: int = 0
-    """A height that the ledger is known to have reached. Below it this node may not know a key."""
+    """A height that the ledger is known to have reached. Until then this node may lack a key."""
     _checked: "OrderedDict[bytes, tuple[ReadToken, bytes]]" = field(default_factory=OrderedDict)
     _consortium: tuple[bytes, Consortium] | None = None
 
     def enter(
         self, method: str, audience: Audience, metadata: Iterable[tuple[str, str | bytes]]
     ) -> "Caller":
-        """Return who makes a call, or why it is refused.
+        """Returns the authenticated caller, and counts the call against its rate limit.
 
         Raises:
             LedgerError: TOKEN_MISSING, TOKEN_REFUSED, TOKEN_EXPIRED, TIME_UNCERTAIN,
@@ -58,36 +57,36 @@ class Authenticator:
         return caller
 
     def recheck(self, caller: "Caller") -> None:
-        """Refuse a caller that has been revoked, or has another role or key, since it came in."""
+        """Refuses a caller that was revoked, or whose key or role changed, since its admission."""
         record = find_identity(self.chain, caller.record.identity)
         if record is None or record.public_key != caller.record.public_key:
             raise LedgerError(Code.TOKEN_REFUSED, "its key was changed")
-        self._check_standing(record)
+        self._check_valid(record)
         require_audience(caller.audience, record, self.member)
         caller.record = record
 
     def consortium(self) -> Consortium:
-        """Return the consortium as this node has executed it."""
+        """Returns the consortium as this node has executed it."""
         raw = self.chain.get(CONSORTIUM_KEY)
         if raw is None or self._consortium is None or self._consortium[0] != raw:
             self._consortium = raw or b"", load_consortium(self.chain)
         return self._consortium[1]
 
     def _authenticate(self, raw: bytes, method: str) -> IdentityRecord:
-        known = self._checked.get(raw)
-        token = known[0] if known else ReadToken.parse(raw)
+        cached = self._checked.get(raw)
+        token = cached[0] if cached else ReadToken.parse(raw)
         token.check(self.chain_id, self._names(), method)
         self._check_time(token)
         record = find_identity(self.chain, token.identity)
         if record is None:
             raise self._unknown_signer()
-        if known is None or known[1] != record.public_key:
+        if cached is None or cached[1] != record.public_key:
             try:
                 token.check_signature(record.public_key)
             except LedgerError:
                 raise self._unknown_signer() from None
-            self._keep(raw, token, record.public_key)
-        self._check_standing(record)
+            self._cache(raw, token, record.public_key)
+        self._check_valid(record)
         return record
 
     def _unknown_signer(self) -> LedgerError:
@@ -104,19 +103,19 @@ class Authenticator:
                 raise LedgerError(Code.TIME_UNCERTAIN, error.detail) from error
             raise
 
-    def _check_standing(self, record: IdentityRecord) -> None:
+    def _check_valid(self, record: IdentityRecord) -> None:
         if record.revoked:
             raise LedgerError(Code.IDENTITY_REVOKED, record.identity)
         if not record.valid_at(self.clock.now_us()):
             raise LedgerError(Code.IDENTITY_NOT_VALID, record.identity)
 
-    def _keep(self, raw: bytes, token: ReadToken, public_key: bytes) -> None:
+    def _cache(self, raw: bytes, token: ReadToken, public_key: bytes) -> None:
         self._checked[raw] = token, public_key
         if len(self._checked) > _TOKENS_KEPT:
             self._checked.popitem(last=False)
 
     def _names(self) -> frozenset[str]:
-        """What a token may call this node: its id, and the client address of its record."""
+        """Returns the names that a token may use for this node: its id and its client address."""
         addresses = [
             node.client_address
             for _, node in self.consortium().peers
@@ -127,11 +126,11 @@ class Authenticator:
 
 @dataclass(slots=True)
 class Caller:
-    """Who makes a call.
+    """An authenticated caller.
 
     Attributes:
-        record: The identity, as the newest state has it.
-        audience: What it was let in as.
+        record: Its identity record in the newest state.
+        audience: The audience of the method that it calls.
     """
 
     _authenticator: Authenticator
@@ -140,29 +139,29 @@ class Caller:
 
     @property
     def sender(self) -> Sender:
-        """Whom its calls and reads are counted for."""
-        # A member's devices cannot keep out its admins, who may revoke them.
+        """The account to which its calls and reads are charged."""
+        # Admins are a party of their own, so devices cannot crowd out those who may revoke them.
         party = self.record.member, self.record.role is Role.ADMIN
         return Sender(self.record.identity, party, self.recheck)
 
     def recheck(self) -> None:
-        """Refuse what was revoked since; see `Authenticator.recheck`."""
+        """Refuses the caller if it has lost its rights; see `Authenticator.recheck`."""
         self._authenticator.recheck(self)
 
     def now_us(self) -> int:
-        """Return the time."""
+        """Returns the node's time."""
         return self._authenticator.clock.now_us()
 
     def take(self, count: int) -> int:
-        """Let as many of `count` more requests pass as the caller may make now."""
+        """Counts up to `count` requests against the rate limit; returns how many are allowed."""
         return self._authenticator.rates.take(self.record.identity, count, self._per_second)
 
     def refusal(self) -> LedgerError:
-        """Say when the caller may make one more request."""
+        """Returns the RATE_LIMITED error, which says when the next request is allowed."""
         return self._authenticator.rates.refusal(self.record.identity, self._per_second)
 
     def take_one(self) -> None:
-        """Let one more request pass, or raise RATE_LIMITED."""
+        """Counts one request against the rate limit, or raises RATE_LIMITED."""
         if not self.take(1):
             raise self.refusal()
 

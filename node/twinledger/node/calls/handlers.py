@@ -1,14 +1,14 @@
-"""Puts a service on a server: who calls, reading, errors and logging are the same for every call.
+"""The path of every call: authentication, bounded reading, the handler, errors and logging.
 
-The generated registration would answer garbage bytes with gRPC's own INTERNAL. Here every call is
-found through the service's descriptor, so that none can be left out: bytes that do not parse are
-MALFORMED, a LedgerError leaves as google.rpc.Status, and anything else is a fault of this program,
-logged with its traceback and told as INTERNAL.
+gRPC's generated registration would answer garbage bytes with its own INTERNAL. Here the methods are
+found through the service's descriptor, so none can be left out. Bytes that do not parse are
+MALFORMED, and a LedgerError is sent as google.rpc.Status. Any other exception is a fault of this
+program: it is logged with its traceback and reported as INTERNAL.
 
-To gRPC every call is one whose requests are a stream of bytes, and those of one request read one
-message of it. So who calls is known, and room for the message is held, before it is read; gRPC
-leaves what nobody reads with the client. A call without a message is answered, and no message is
-parsed that is larger than its method takes, or that has too many parts.
+Every method is registered with gRPC as taking a stream of bytes, and a unary method reads one
+message of that stream. So the caller is authenticated, and memory is reserved, before the message
+is read; gRPC leaves unread data with the client. A call without a message still gets an answer. A
+message that is larger than its method allows, or has too many parts, is never parsed.
 """
 
 import ipaddress
@@ -32,7 +32,7 @@ from google.rpc import error_details_pb2, status_pb2
 from twinledger.credentials.certificates import to_der
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, invariant
-from twinledger.node.calls.authentication import Caller, Authenticator
+from twinledger.node.calls.authentication import Authenticator, Caller
 from twinledger.node.calls.intake import Intake, OpenCall, Sender
 from twinledger.node.calls.methods import Audience, Method, Service, declared_methods, handler_name
 from twinledger.node.calls.readers import Readers, serialized
@@ -42,7 +42,7 @@ from twinledger.storage.disk.failure import OutOfFiles
 
 ERROR_DOMAIN: Final = "twinledger"
 MAX_DETAIL_BYTES: Final = 512
-"""Of an error's detail. gRPC drops the code of an answer whose metadata exceed 8 KiB."""
+"""The limit of an error's detail. gRPC drops the code of an answer with over 8 KiB of metadata."""
 _STATUS_KEY: Final = "grpc-status-details-bin"
 _RETRY_AFTER_US: Final = 500_000
 
@@ -59,11 +59,11 @@ some that stay unread, the largest message while one is being read, and each mes
 A negative number takes some of the allowance back."""
 
 _HEADERS_BYTES: Final = 2 << 10
-"""Of a call."""
+"""The allowance for the headers of one call."""
 UNREAD_BYTES: Final = 64 << 10
-"""What a client may send of a call before anybody reads it."""
+"""How much of a call a client may send before the node reads it."""
 _LINE_BYTES_PER_S: Final = 1 << 20
-"""Of a line over which large messages take long."""
+"""The assumed speed of a slow connection, over which large messages time out."""
 
 
 def _certificate_der(context: Context) -> bytes | None:
@@ -120,7 +120,7 @@ def _method_handler(
 
 
 def _serialized(response: Message | bytes) -> bytes:
-    """Return a response as it travels; what was read in a thread comes so."""
+    """Returns a response as bytes. Responses made in a thread are serialized already."""
     return response if isinstance(response, bytes) else serialized(response)
 
 
@@ -128,7 +128,7 @@ _IPV4_BYTES: Final = 4
 _WITHOUT_TOKEN: Final = frozenset({Audience.NODES, Audience.ANYBODY})
 
 _WITH_CALLER: Final = frozenset({Audience.PER_CALLER, Audience.LEDGER_READERS})
-"""Their methods judge what a caller sees, or read blocks in its turn."""
+"""Their handlers take the caller, to decide what it sees or to read blocks in its turn."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,11 +168,11 @@ class Entrance:
         return _Measured(requests, expect_bytes, self.method.request_bytes)
 
     def sender(self, context: Context, caller: Caller | None) -> Sender:
-        """Return whom a call is counted for."""
+        """Returns the account to which a call is charged."""
         if caller is not None:
             return caller.sender
         if self.method.audience is Audience.NODES:
-            # Nodes that encrypt nothing are told apart by their connections.
+            # Without TLS, nodes are distinguished by their connections.
             node = _certificate(context) or context.peer()
             return Sender(node, node, _keep_rights)
         address = context.peer().rpartition(":")[0]
@@ -181,7 +181,7 @@ class Entrance:
     def answer(
         self, sender: Sender, call: Callable[..., Any], *arguments: Any
     ) -> Awaitable[Message | bytes]:
-        """Have a method make its answer: a coroutine here, a plain function in a thread."""
+        """Calls a handler: a coroutine on the event loop, a plain function in a reader thread."""
         if iscoroutinefunction(call):
             return cast("Awaitable[Message | bytes]", call(*arguments))
         invariant(self.admission.readers is not None, f"{self.path} reads in a thread")
@@ -189,20 +189,21 @@ class Entrance:
         return readers.run(sender, lambda: serialized(call(*arguments)))
 
     def hold(self, sender: Sender, context: Context, answer: Message | bytes) -> bytes:
-        """Return an only answer as it travels, with room held for it until the call is done.
+        """Serializes a unary answer, and reserves memory for it until the call is done.
 
-        Nobody else may have a name for it: gRPC keeps the frames of a call that is refused.
+        The caller must keep no other reference to the answer: gRPC keeps the stack frames of a
+        refused call.
         """
         raw = _serialized(answer)
         try:
-            taken = self.admission.intake.answer(sender, len(raw))
+            release = self.admission.intake.answer(sender, len(raw))
         except LedgerError as error:
             if not self.method.submits:
                 raise
-            # By now the transactions are on the ledger: nobody may take this for their refusal.
+            # The transactions are on the ledger by now, so this must not look like their refusal.
             raise LedgerError(Code.OUTCOME_UNKNOWN, error.detail, error.retry_after_us) from error
-        # The published type asks for an instance of a class that there is none of.
-        context.add_done_callback(lambda _: taken())  # type: ignore[arg-type]
+        # The type stubs ask for an instance of a class that does not exist.
+        context.add_done_callback(lambda _: release())  # type: ignore[arg-type]
         return raw
 
     def arguments(self, context: Context, caller: Caller | None) -> tuple[Any, ...]:
@@ -213,11 +214,11 @@ class Entrance:
 
 
 def _keep_rights() -> None:
-    """Pass everybody: peers' streams are checked by their service, and strangers have no rights."""
+    """Accepts everyone: PeerService rechecks peers, and anonymous callers have no rights."""
 
 
 def network_of(address: str) -> bytes:
-    """Return the network of an address as gRPC writes it: a /24, or of IPv6 a /48."""
+    """Returns the network of an address in gRPC's notation: a /24, or for IPv6 a /48."""
     host = unquote(address.partition(":")[2]).strip("[]")
     packed = ipaddress.ip_address(host.partition("%")[0]).packed
     return packed[:3] if len(packed) == _IPV4_BYTES else packed[:6]
@@ -228,7 +229,7 @@ Requests = AsyncIterator[bytes]
 
 @dataclass(slots=True)
 class _Measured(AsyncIterator[bytes]):
-    """The messages of a call. The largest there may be can come while one is waited for."""
+    """The messages of a call. While one is awaited, the largest allowed size is expected."""
 
     requests: Requests
     expect_bytes: Callable[[int], None]
@@ -243,14 +244,14 @@ class _Measured(AsyncIterator[bytes]):
         try:
             raw = await anext(self.requests)
         finally:
-            # Nobody knows how much came of a message that took too long for its client.
+            # It is unknown how much arrived of a message that timed out, so estimate it.
             part = min(self.largest, int(_LINE_BYTES_PER_S * (time.monotonic() - began_s)))
             self.expect_bytes((part if raw is None else len(raw)) - self.largest)
         return raw
 
 
 Read = Callable[[Requests, OpenCall], Awaitable[Any]]
-"""What of a call's messages its method is given."""
+"""Reads the handler's first argument from a call: one request, or an iterator of requests."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -261,7 +262,7 @@ class RequestType:
     bytes_max: int
     shape: Shape
     of_nodes: bool
-    """Whether other nodes send it: the fields of what clients send are checked by each method."""
+    """Whether peers send it. The fields of clients' requests are checked by each handler."""
 
     @classmethod
     def of(cls, method: MethodDescriptor, declared: Method) -> "RequestType":
@@ -271,7 +272,7 @@ class RequestType:
         return cls(kind, declared.request_bytes, Shape.of(method.input_type), of_nodes)
 
     def parse(self, raw: bytes) -> Message:
-        """Return a request.
+        """Parses a request after checking its size and the number of its parts.
 
         Raises:
             LedgerError: TOO_LARGE or MALFORMED.
@@ -288,12 +289,12 @@ class RequestType:
             peer_bounds.check(request)
         return request
 
-    async def first(self, requests: Requests, room: OpenCall) -> Message:
-        """Read one request, which is all that there is."""
-        return self.parse(await room.receive(requests))
+    async def first(self, requests: Requests, open_call: OpenCall) -> Message:
+        """Reads the only request of a unary call."""
+        return self.parse(await open_call.receive(requests))
 
     async def each(self, requests: Requests, _: OpenCall) -> AsyncIterator[Message]:
-        """Return the requests as they come; the call holds room for one until it ends."""
+        """Returns the requests as they arrive. The call keeps room for one until it ends."""
         return self._parsed(requests)
 
     async def _parsed(self, requests: Requests) -> AsyncIterator[Message]:
@@ -304,23 +305,23 @@ class RequestType:
 def _answer_one(
     name: str, call: Callable[..., Any], entrance: Entrance, read: Read
 ) -> Callable[..., Any]:
-    async def made(requests: Requests, context: Context) -> bytes:
+    async def handle(requests: Requests, context: Context) -> bytes:
         caller = entrance.enter(context)
         measured = entrance.measured(requests, context)
         sender = entrance.sender(context, caller)
-        async with entrance.admission.intake.open(sender) as room:
-            request = await room.until_closed(read(measured, room))
-            told = entrance.arguments(context, caller)
-            answering = entrance.answer(sender, call, request, *told)
+        async with entrance.admission.intake.open(sender) as open_call:
+            request = await open_call.until_closed(read(measured, open_call))
+            arguments = entrance.arguments(context, caller)
+            answering = entrance.answer(sender, call, request, *arguments)
             if not entrance.method.submits:
-                answering = room.until_closed(answering)
+                answering = open_call.until_closed(answering)
             return entrance.hold(sender, context, await answering)
 
     async def answer(requests: Requests, context: Context) -> bytes:
         try:
-            return await made(requests, context)
+            return await handle(requests, context)
         except LedgerError as error:
-            refused = _alone(error)  # nothing of the request stays while the answer waits
+            refused = _detached(error)  # keeps no reference to the request
         except OutOfFiles as failure:
             refused = _overloaded(name, failure)
         except Exception:
@@ -340,22 +341,24 @@ def _answer_stream(
             caller = entrance.enter(context)
             measured = entrance.measured(requests, context)
             sender = entrance.sender(context, caller)
-            async with entrance.admission.intake.open(sender) as room:
-                request = await room.until_closed(read(measured, room))
+            async with entrance.admission.intake.open(sender) as open_call:
+                request = await open_call.until_closed(read(measured, open_call))
                 async with aclosing(
                     call(request, *entrance.arguments(context, caller))
                 ) as responses:
-                    while (response := await room.until_closed(anext(responses, None))) is not None:
+                    while (
+                        response := await open_call.until_closed(anext(responses, None))
+                    ) is not None:
                         if caller is not None:
                             caller.recheck()
                         part = _serialized(response)
-                        taken = entrance.admission.intake.answer(sender, len(part))
+                        release = entrance.admission.intake.answer(sender, len(part))
                         try:
                             yield part
                         finally:
-                            taken()
+                            release()
         except LedgerError as error:
-            refused = _alone(error)
+            refused = _detached(error)
         except OutOfFiles as failure:
             refused = _overloaded(name, failure)
         except grpc.aio.BaseError as error:
@@ -371,22 +374,22 @@ def _answer_stream(
 
 
 def _overloaded(name: str, failure: OutOfFiles) -> LedgerError:
-    """Return the error for a call that needed a file while no more can be opened."""
+    """Returns the error for a call that needed a file when no more could be opened."""
     logger.warning("a call finds no file to open", extra={"call": name, "reason": str(failure)})
     return LedgerError(Code.OVERLOADED, "no more files can be opened", _RETRY_AFTER_US)
 
 
-def _alone(error: LedgerError) -> LedgerError:
-    """Return an error without what it came of.
+def _detached(error: LedgerError) -> LedgerError:
+    """Returns a copy of an error without its traceback and cause.
 
-    gRPC keeps a call that was aborted until the garbage is collected, and the traceback would keep
-    its request as long.
+    gRPC keeps an aborted call until the next garbage collection, and the traceback would keep its
+    request alive as long.
     """
     return LedgerError(error.code, error.detail, error.retry_after_us)
 
 
 async def abort(context: Context, refused: LedgerError) -> NoReturn:
-    """End a call with an error: code, sentence, next step, and when to try again."""
+    """Ends a call with an error: its code, message and next step, and when to retry."""
     error = LedgerError(refused.code, _shortened(refused.detail), refused.retry_after_us)
     entry = CATALOGUE[error.code]
     status = grpc.StatusCode[entry.status]
@@ -407,7 +410,7 @@ async def abort(context: Context, refused: LedgerError) -> NoReturn:
 
 
 def _shortened(detail: str) -> str:
-    """A detail that fits: it may repeat what a caller sent, of any length and in any script."""
+    """Returns a detail that fits. It may quote a caller's text, of any length and script."""
     raw = detail.encode()
     if len(raw) <= MAX_DETAIL_BYTES:
         return detail

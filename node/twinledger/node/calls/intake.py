@@ -1,15 +1,15 @@
-"""Bounds what a port takes in, calls and the bytes of their requests, and what it has answered.
+"""Bounds a port's open calls, the bytes of their requests, and the bytes of unread answers.
 
-gRPC gathers a whole message before it hands it over, and nobody knows before how large it is, nor
-whether any of it has come. So a call holds room for the largest that the port accepts while its
-message is waited for, and only for what has come afterwards. A stream of requests may be quiet for
-as long as it likes, and holds that room until it ends.
+gRPC buffers a whole message before it hands it over. Until then its size is unknown, and so is
+whether any of it has arrived. So a call reserves room for the port's largest message while it
+waits, and afterwards only for the actual size. A stream of requests may be quiet indefinitely, and
+keeps the full reservation until it ends.
 
-An answer takes memory until its client has taken it, which may be never.
+An answer occupies memory until its client has read it, which may be never.
 
-What is held is bounded for each caller, and shared fairly between parties: the admins of a member,
-its other identities, one node, or one network of strangers. Whatever others have open, a party that
-has less than its part open gets in.
+Reservations are bounded for each caller and shared fairly between parties. A party is a member's
+admins, its other identities, one node, or one network of unauthenticated callers. A party that uses
+less than its share is always admitted, whatever the others have open.
 """
 
 import asyncio
@@ -23,23 +23,23 @@ from typing import Final, NamedTuple, TypeVar
 from twinledger.ledger.errors import Code, LedgerError
 
 MAX_OPEN_CALLS: Final = 4096
-"""Streams included, over all callers of a port."""
+"""The limit for all callers of a port together, including streams."""
 _PATIENCE_S: Final = 1.0
-"""How long a call waits while others of its caller are read: many small ones may come at once."""
+"""How long a call waits for room while its caller's other calls are read; many may come at once."""
 _MESSAGE_S: Final = 30.0
-"""How long the message of a call may take: 1 MiB over a line of 300 kbit/s."""
+"""The deadline for a call's message: enough for 1 MiB at 300 kbit/s."""
 _RETRY_AFTER_US: Final = 500_000
 
 Result = TypeVar("Result")
 
 
 class Sender(NamedTuple):
-    """Whom a call is counted for.
+    """The account to which a call is charged.
 
     Attributes:
-        caller: Its identity, its certificate, or its address.
-        party: With whom the caller shares a part of the port.
-        check: Refuses, with a LedgerError, a caller that has lost its rights since it came in.
+        caller: The caller's identity, certificate or address.
+        party: The group with which the caller shares a part of the port.
+        check: Raises a LedgerError if the caller has lost its rights since it was admitted.
     """
 
     caller: Hashable
@@ -49,22 +49,22 @@ class Sender(NamedTuple):
 
 @dataclass(slots=True)
 class FairShares:
-    """An amount that parties share.
+    """An amount that is shared between parties.
 
-    Half of it is kept for them in equal parts, whether they have come yet or not. Of the other half
-    each may take as much as it leaves to others, so that no single one uses it up.
+    Half of it is reserved for them in equal parts, whether they are present or not. Of the other
+    half each may take as much as it leaves to the others, so that no single party uses it up.
     """
 
     total: int
     parties: Callable[[], int]
-    """How many there are."""
+    """Returns the number of parties."""
     used: int = 0
     _by_party: Counter[Hashable] = field(default_factory=Counter)
 
     def fits(self, party: Hashable, count: int) -> bool:
-        """Whether a party may take so much more."""
+        """Returns whether a party may take `count` more."""
         if self.used + count <= self.total // 4:
-            return True  # whoever has it leaves as much; there is no need to count
+            return True  # any distribution of so little is fair
         if self.used + count > self.total:
             return False
         parties = self.parties()
@@ -76,7 +76,7 @@ class FairShares:
         return others + 2 * wanted <= self.total - parties * part
 
     def take(self, party: Hashable, count: int) -> None:
-        """Note that a party has so much more; less when it is negative."""
+        """Adds `count`, which may be negative, to a party's use."""
         self.used += count
         self._by_party[party] += count
         if not self._by_party[party]:
@@ -91,7 +91,7 @@ class _Share:
     calls: "set[OpenCall]" = field(default_factory=set)
     held_bytes: int = 0
     waiting: "deque[asyncio.Future[None]]" = field(default_factory=deque)
-    """Calls without room, in the order they came; done once they have it."""
+    """The calls that wait for room, oldest first. Each future is done once its call has room."""
 
 
 class Intake:
@@ -109,17 +109,17 @@ class Intake:
         patience_s: float = _PATIENCE_S,
         message_s: float = _MESSAGE_S,
     ) -> None:
-        """Bound the port.
+        """Sets the port's limits.
 
         Args:
             message_bytes: The largest message that the port accepts.
-            bytes_each: For the requests of one caller.
-            bytes_all: For the requests of all callers.
-            parties: How many parties share the port now.
-            calls_each: Open calls of one caller.
-            calls_all: Open calls of all callers.
+            bytes_each: The limit for the requests of one caller.
+            bytes_all: The limit for the requests of all callers.
+            parties: Returns how many parties share the port now.
+            calls_each: The most open calls of one caller.
+            calls_all: The most open calls of all callers.
             patience_s: How long a call waits for room.
-            message_s: How long the only message of a call may take.
+            message_s: The deadline for the message of a unary call.
         """
         self.message_bytes = message_bytes
         self.message_s = message_s
@@ -132,7 +132,7 @@ class Intake:
 
     @asynccontextmanager
     async def open(self, sender: Sender) -> "AsyncIterator[OpenCall]":
-        """Count a call for as long as it is open, and hold room for its messages.
+        """Counts a call while it is open, and reserves room for its messages.
 
         Raises:
             LedgerError: OVERLOADED.
@@ -143,32 +143,32 @@ class Intake:
         share = self._shares.setdefault(caller, _Share(party))
         if len(share.calls) >= self._calls_each:
             raise _overloaded(f"{len(share.calls)} calls of this caller are open")
-        room = OpenCall(self, share, check)
+        open_call = OpenCall(self, share, check)
         self._calls.take(party, 1)
-        share.calls.add(room)
+        share.calls.add(open_call)
         try:
             await self._wait(share)
-            room.held_bytes = self.message_bytes
+            open_call.held_bytes = self.message_bytes
             try:
-                yield room
+                yield open_call
             finally:
-                room.keep(0)
+                open_call.keep(0)
         finally:
             self._calls.take(party, -1)
-            share.calls.remove(room)
+            share.calls.remove(open_call)
             if not share.calls:
                 del self._shares[caller]
 
     def answer(self, sender: Sender, count: int) -> Callable[[], None]:
-        """Hold room for an answer; call what this returns when the client has taken it, or left.
+        """Reserves room for an answer. Call the result once the client has read it or has left.
 
         Raises:
-            LedgerError: OVERLOADED, when the caller or its party leaves too many bytes untaken. One
-                answer of any size passes for whoever has taken all before.
+            LedgerError: OVERLOADED, if the caller or its party has too many unread bytes. A caller
+                that has read all earlier answers is not limited by its own bound.
         """
-        untaken = self._answered_each[sender.caller]
-        if untaken and untaken + count > self._bytes_each:
-            raise _overloaded(f"answers of {untaken} bytes to this caller are not taken yet")
+        unread = self._answered_each[sender.caller]
+        if unread and unread + count > self._bytes_each:
+            raise _overloaded(f"answers of {unread} bytes to this caller are not taken yet")
         if not self._answered.fits(sender.party, count):
             raise _overloaded(f"answers of {self._answered.used} bytes are not taken yet")
 
@@ -183,20 +183,20 @@ class Intake:
 
     @property
     def callers(self) -> tuple[Hashable, ...]:
-        """Who has calls open."""
+        """The callers that have open calls."""
         return tuple(self._shares)
 
     def recheck(self, caller: Hashable) -> None:
-        """Close the open calls that a caller may not make any more."""
+        """Closes the open calls that a caller may no longer make."""
         share = self._shares.get(caller)
-        for room in share.calls if share else ():
+        for open_call in share.calls if share else ():
             try:
-                room.check()
+                open_call.check()
             except LedgerError as error:
-                room.close(error)
+                open_call.close(error)
 
     def resize(self, share: _Share, by: int) -> None:
-        """Note that a caller's requests take more or less, and admit who waits for that."""
+        """Changes a caller's reserved bytes, and admits its waiting calls that fit now."""
         self._take(share, by)
         for turn in share.waiting:
             if not turn.done():
@@ -215,7 +215,7 @@ class Intake:
         )
 
     async def _wait(self, share: _Share) -> None:
-        """Hold room for one message, when there is."""
+        """Reserves room for one message, waiting briefly for it if necessary."""
         if not self._bytes.fits(share.party, self.message_bytes):
             raise _overloaded(f"requests of {self._bytes.used} bytes are open")
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -226,7 +226,7 @@ class Intake:
                 await turn
         except BaseException as end:
             if turn.done() and not turn.cancelled():
-                self.resize(share, -self.message_bytes)  # it had room by then
+                self.resize(share, -self.message_bytes)  # it had been given room meanwhile
             if isinstance(end, TimeoutError):
                 detail = f"requests of {share.held_bytes} bytes of this caller are open"
                 raise _overloaded(detail) from None
@@ -243,7 +243,7 @@ class Closable:
     _waiting: asyncio.Timeout | None = field(default=None, init=False)
 
     def close(self, error: LedgerError) -> None:
-        """End it now, with this error; one that is closed already stays as it is."""
+        """Ends the call with this error, unless it is closed already."""
         if self.closed_by is not None:
             return
         self.closed_by = error
@@ -251,12 +251,12 @@ class Closable:
             self._waiting.reschedule(asyncio.get_running_loop().time())
 
     async def until_closed(self, work: Awaitable[Result]) -> Result:
-        """Await what the call waits for, and nothing that sends an answer.
+        """Awaits work until the call is closed. The work must not send an answer.
 
-        To cut off an answer half sent would end the call without telling the other side.
+        Interrupting a half-sent answer would end the call without an error for the client.
 
         Raises:
-            LedgerError: it was closed.
+            LedgerError: the call was closed.
         """
         if self.closed_by is not None:
             if isinstance(work, Coroutine):
@@ -275,7 +275,7 @@ class Closable:
 
 @dataclass(slots=True, eq=False)
 class OpenCall(Closable):
-    """An open call and the bytes that it holds of its caller's share."""
+    """An open call and the bytes that it has reserved of its caller's share."""
 
     _intake: Intake
     _share: _Share
@@ -283,12 +283,12 @@ class OpenCall(Closable):
     held_bytes: int = 0
 
     def keep(self, count: int) -> None:
-        """Hold only so many bytes from now on."""
+        """Changes the reservation to `count` bytes."""
         self._intake.resize(self._share, count - self.held_bytes)
         self.held_bytes = count
 
     async def receive(self, requests: AsyncIterator[bytes]) -> bytes:
-        """Return the only message of a call, and hold no more than it takes.
+        """Returns the only message of a call, and shrinks the reservation to its size.
 
         Raises:
             LedgerError: REQUEST_TIMEOUT or MALFORMED.
@@ -310,10 +310,10 @@ def _overloaded(detail: str) -> LedgerError:
 
 
 class Gate:
-    """Counts open calls. Enter it for as long as a call is open."""
+    """A limit on concurrent calls. Enter it for as long as a call is open."""
 
     def __init__(self, most: int) -> None:
-        """`most` calls may be open at once."""
+        """Allows `most` calls to be open at once."""
         self._most = most
         self._open = 0
 

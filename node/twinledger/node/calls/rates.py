@@ -1,4 +1,4 @@
-"""How often an identity may call: a token bucket for each, filled as the ledger's limit says."""
+"""Rate limits: one token bucket for each identity, refilled at the rate that the ledger sets."""
 
 import time
 from collections import OrderedDict
@@ -10,9 +10,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 
 _BURST_SECONDS: Final = 2.0
-"""How many seconds' worth may come at once."""
+"""The size of a bucket, in seconds of the allowed rate."""
 _IDENTITIES_KEPT: Final = 16_384
-"""A bucket that is dropped is a full one when it comes back."""
+"""The most buckets in memory. An identity whose bucket was dropped starts with a full one."""
 
 
 @dataclass(slots=True)
@@ -29,18 +29,18 @@ class Rates:
     _buckets: "OrderedDict[IdentityName, _Bucket]" = field(default_factory=OrderedDict)
 
     def take(self, identity: IdentityName, count: int, per_second: int) -> int:
-        """Let as many of `count` requests pass as there is room for; return how many."""
+        """Takes up to `count` tokens from an identity's bucket; returns how many it took."""
         bucket = self._filled(identity, per_second)
         passed = min(count, int(bucket.level))
         bucket.level -= passed
         return passed
 
     def refusal(self, identity: IdentityName, per_second: int) -> LedgerError:
-        """Say when there will be room for one more."""
+        """Returns the RATE_LIMITED error, which says when the next request is allowed."""
         missing = 1.0 - self._filled(identity, per_second).level
         after_us = max(1, int(missing / per_second * 1e6))
-        said = f"at most {per_second} requests a second"
-        return LedgerError(Code.RATE_LIMITED, said, retry_after_us=after_us)
+        detail = f"at most {per_second} requests a second"
+        return LedgerError(Code.RATE_LIMITED, detail, retry_after_us=after_us)
 
     def _filled(self, identity: IdentityName, per_second: int) -> _Bucket:
         now_s, most = self.clock_s(), max(1.0, _BURST_SECONDS * per_second)

@@ -1,11 +1,11 @@
-"""Threads that read for callers, so that no read holds the event loop.
+"""The threads that read for callers, so that no read blocks the event loop.
 
-They take turns: one identity is read for by one thread at a time, and one party by half of them.
-Whoever waits for a thread waits behind one read of each other identity of its party, and behind two
-of each other party, however many calls those have open.
+Callers take turns: one identity uses one thread at a time, and one party half of the threads. A
+read waits behind at most one read of each other identity of its party and two of each other party,
+however many calls those have open.
 
-Work ends soon after its caller has left, and when it takes more than one read may take: every read
-of a snapshot of the chain asks for that.
+A read ends soon after its caller has left, or when it exceeds its limits. Every read of a chain
+snapshot calls `check_read` for that.
 """
 
 import asyncio
@@ -24,17 +24,17 @@ from twinledger.node.calls.intake import Sender
 
 THREADS: Final = 4
 SECONDS_MAX: Final = 10.0
-"""Of the processor's time, for one read."""
+"""The most CPU time for one read."""
 
 Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
 
 
 class ReadEnded(Exception):  # noqa: N818 - nothing went wrong
-    """A read is not to go on. No LedgerError: to the store those mean that it is damaged.
+    """Ends a read. It is not a LedgerError, because the store treats those as damage.
 
     Attributes:
-        refusal: What the caller is told; None when it does not wait any more.
+        refusal: The error for the caller; None if the caller has left.
     """
 
     def __init__(self, refusal: LedgerError | None = None) -> None:
@@ -43,14 +43,14 @@ class ReadEnded(Exception):  # noqa: N818 - nothing went wrong
 
 
 class _Read(threading.local):
-    """What the present thread reads."""
+    """The state of the current thread's read."""
 
     left: threading.Event | None = None
-    """Set when the caller has left; None in threads that read for nobody."""
+    """Set when the caller has left; None in a thread that is not reading for a caller."""
     seconds: float = 0.0
-    """What it may take."""
+    """The CPU time that the read may use."""
     ends_s: float = 0.0
-    """In the processor's time of the thread."""
+    """The deadline, in the thread's CPU time."""
     scanned_bytes: int = 0
 
 
@@ -58,17 +58,18 @@ _read: Final = _Read()
 
 
 def take_at_most(seconds: float) -> None:
-    """Have the present read end after so much more of the processor's time."""
+    """Limits the current read to `seconds` more of CPU time."""
     _read.seconds, _read.ends_s = seconds, time.thread_time() + seconds
 
 
 def check_read(scanned_bytes: int) -> None:
-    """End the present read if it is not wanted any more, or takes too much.
+    """Ends the current read if its caller has left or it has exceeded its limits.
 
-    `scanned_bytes` came of a scan: what is scanned becomes part of an answer.
+    `scanned_bytes` are the bytes that a scan has just returned. They count towards the answer's
+    size.
 
     Raises:
-        ReadEnded: nobody waits for the answer, or with ANSWER_TOO_LARGE.
+        ReadEnded: without a refusal if the caller has left, else with ANSWER_TOO_LARGE.
     """
     if _read.left is None:
         return
@@ -86,7 +87,7 @@ class Readers:
     """Gives callers turns at the threads. Used by the event loop only."""
 
     def __init__(self, threads: Executor) -> None:
-        """`threads` has THREADS threads."""
+        """Uses `threads`, which must have THREADS threads."""
         self._threads = threads
         self._free = asyncio.Semaphore(THREADS)
         self._turns: WeakValueDictionary[Hashable, asyncio.Semaphore] = WeakValueDictionary()
@@ -98,12 +99,12 @@ class Readers:
         *args: Arguments.args,
         **kwargs: Arguments.kwargs,
     ) -> Result:
-        """Run work in a thread when it is the caller's turn, and return its result.
+        """Runs work in a thread when it is the caller's turn, and returns its result.
 
         Raises:
             LedgerError: ANSWER_TOO_LARGE, and what the work raises.
         """
-        # Each is held while the next is waited for, so that every queue has few of one caller.
+        # Each is held while waiting for the next, so no caller can fill a queue.
         of_caller = self._turns.setdefault(("caller", sender.caller), asyncio.Semaphore(1))
         of_party = self._turns.setdefault(("party", sender.party), asyncio.Semaphore(THREADS // 2))
         async with of_caller, of_party, self._free:
@@ -124,13 +125,13 @@ class Readers:
                 return await asyncio.shield(reading)
             except asyncio.CancelledError:
                 left.set()
-                await asyncio.wait([reading])  # the thread is the caller's until then
-                reading.exception()  # asyncio logs, with a traceback, what nobody asked for
+                await asyncio.wait([reading])  # the thread counts for this caller until it ends
+                reading.exception()  # or asyncio would log an exception that was never retrieved
                 raise
 
 
 def serialized(answer: Message) -> bytes:
-    """Return an answer as it travels, which takes long for a large one.
+    """Serializes an answer, which is slow for a large one.
 
     Raises:
         LedgerError: ANSWER_TOO_LARGE.

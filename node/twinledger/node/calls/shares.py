@@ -1,8 +1,8 @@
-"""How much of this node's time every other node may take: whoever has had its share waits.
+"""Limits each peer's share of this node's CPU time, by delaying a peer that has used its share.
 
-Another node may ask for anything that its certificate allows, as often as it likes. So all work has
-a price in seconds of processor time, and a node whose work costs more than its share is served
-later, never refused: an honest one that is slowed down loses nothing.
+A peer may request anything that its certificate allows, as often as it likes. So all work has a
+price in seconds of CPU time. A peer whose work costs more than its share is served later, but never
+refused: an honest peer that is slowed down loses nothing.
 """
 
 import asyncio
@@ -14,29 +14,29 @@ from typing import Final
 from twinledger.consensus import NodeId
 
 SHARE: Final = 0.2
-"""Of one core, for each node."""
+"""The fraction of one core that each peer may use."""
 BURST_S: Final = 0.5
-"""Work that may come at once."""
+"""The work that a peer may cause at once, without delay."""
 
 
 @dataclass(slots=True)
 class Shares:
-    """What each node has taken. Used by the event loop only."""
+    """The CPU time that each peer has used. Used by the event loop only."""
 
     clock_s: Callable[[], float] = time.monotonic
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
     _paid_at_s: dict[NodeId, float] = field(default_factory=dict)
-    """When the share of a node will have grown to all that it has taken."""
+    """For each peer, the time at which its share will have covered all that it has used."""
 
     def take(self, node: NodeId, work_s: float) -> float:
-        """Note work for a node, less when it is negative; return how long that is to wait."""
+        """Charges work to a peer, or refunds it if negative. Returns the peer's delay."""
         now_s = self.clock_s()
         paid_at_s = max(now_s, self._paid_at_s.get(node, now_s))
         self._paid_at_s[node] = paid_at_s + work_s / SHARE
         return max(0.0, paid_at_s - now_s - BURST_S / SHARE)
 
     async def turn(self, node: NodeId, work_s: float) -> bool:
-        """Wait until so much work may begin for a node; return whether it had to wait."""
+        """Charges work to a peer and waits until it may begin. Returns whether it had to wait."""
         wait_s = self.take(node, work_s)
         if wait_s:
             await self.sleep(wait_s)

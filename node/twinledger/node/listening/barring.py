@@ -1,12 +1,12 @@
-"""Keeps addresses from opening connections for a while.
+"""Bars addresses from opening connections for a while.
 
-Hanging up on whoever floods a port ends nothing: it is back at once, and each time gRPC's threads
-spend on its handshake and its frames what they should spend on others. So the kernel drops the
-packets that would open new connections from its address, before anything here has work with them.
-Connections that are open stay, whoever has them.
+Disconnecting a flooder is not enough: it reconnects at once, and gRPC's threads spend their time on
+its handshakes and frames instead of on other callers. So the kernel drops the packets that would
+open new connections from its address, before this process sees them. Open connections are not
+affected.
 
-Others may share the address, behind NAT or a proxy, so it is let in again soon; but for longer each
-time while it goes on.
+Others may share the address, behind NAT or a proxy. So a bar is short at first, and grows each time
+the flood resumes.
 """
 
 import ctypes
@@ -19,17 +19,17 @@ from typing import Final
 FIRST_S: Final = 2.0
 """How long an address is barred the first time."""
 LAST_S: Final = 64.0
-"""And at most. Only after as long without a flood it counts as the first time again."""
+"""The longest bar. After this long without a flood, an address starts again at FIRST_S."""
 _LONGER: Final = 4
 _ADDRESSES_MAX: Final = 60
-"""What one program can hold: its jumps are short."""
+"""The most addresses that one filter program can hold, because its jumps are short."""
 
 _SO_ATTACH_FILTER: Final = 26
-"""Of Linux; Python does not name it."""
+"""A constant of Linux that Python does not define."""
 _LOAD_BYTE, _LOAD_WORD, _AND, _IF_EQUAL, _RETURN = 0x30, 0x20, 0x54, 0x15, 0x06
 """Instructions of classic BPF (linux/filter.h)."""
 _FLAGS: Final = 13
-"""Where they are in a TCP header, at which the filter of a listening socket begins."""
+"""The offset of the flags in the TCP header, where a listening socket's filter starts."""
 _SYN, _SYN_OR_ACK = 0x02, 0x12
 _IP_HEADER: Final = 0xFFF00000
 """SKF_NET_OFF."""
@@ -39,9 +39,9 @@ _DROP: Final = (_RETURN, 0, 0, 0)
 _PASS: Final = (_RETURN, 0, 0, _WHOLE)
 
 Address = tuple[str, bytes]
-"""The name of a port, and the network from which somebody connects to it."""
+"""The name of a port, and the network from which a caller connects to it."""
 Instruction = tuple[int, int, int, int]
-"""Its code, how many instructions to skip if the comparison holds and if not, and its operand."""
+"""The opcode, the instructions to skip if the comparison is true and if false, and the operand."""
 
 
 @dataclass(slots=True)
@@ -52,12 +52,12 @@ class _Bar:
 
 @dataclass(slots=True)
 class Barring:
-    """Which addresses are barred, and which were until lately."""
+    """The addresses that are barred now or were barred recently."""
 
     _bars: dict[Address, _Bar] = field(default_factory=dict)
 
     def bar(self, address: Address, now_s: float) -> None:
-        """Bar an address, for longer than the last time."""
+        """Bars an address, for longer than the last time."""
         self._bars = {each: self._bars[each] for each in self.lately(now_s)}
         bar = self._bars.pop(address, None)
         if bar is None:
@@ -68,35 +68,35 @@ class Barring:
         self._bars[address] = bar
 
     def barred(self, port: str, now_s: float) -> frozenset[bytes]:
-        """Return the networks that are barred from a port now; of very many only the newest."""
+        """Returns the networks that are barred from a port now; only the newest if too many."""
         now = [
             network
-            for (at, network), bar in self._bars.items()
-            if at == port and now_s < bar.until_s
+            for (name, network), bar in self._bars.items()
+            if name == port and now_s < bar.until_s
         ]
         return frozenset(now[-_ADDRESSES_MAX:])
 
     def lately(self, now_s: float) -> list[Address]:
-        """Return the addresses that are barred, or would be for longer the next time."""
+        """Returns the addresses that are barred now, or whose next bar would be longer."""
         return [each for each, bar in self._bars.items() if now_s < bar.until_s + LAST_S]
 
 
 def keep_out(listening: socket.socket, networks: Iterable[bytes]) -> None:
-    """Have a listening socket take no new connections from these networks, and from all others.
+    """Makes a listening socket refuse new connections from exactly these networks.
 
     Raises:
         OSError: the kernel cannot do this.
     """
     program = _program(networks)
     written = b"".join(struct.pack("=HBBI", *each) for each in program)
-    held = ctypes.create_string_buffer(written, len(written))
+    buffer = ctypes.create_string_buffer(written, len(written))
     # struct sock_fprog: how many instructions, and where they are.
-    value = struct.pack("HP", len(program), ctypes.addressof(held))
+    value = struct.pack("HP", len(program), ctypes.addressof(buffer))
     listening.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, value)
 
 
 def _program(networks: Iterable[bytes]) -> list[Instruction]:
-    """Return a filter for packets. Those of open connections pass: these inherit it."""
+    """Returns the packet filter. It passes packets of open connections, which inherit it."""
     ipv4, ipv6 = list[Instruction](), list[Instruction]()
     for network in networks:
         first, *rest = (each for (each,) in struct.iter_unpack("!I", network))

@@ -1,7 +1,7 @@
-"""Finds out whose certificate a connection was opened with, also when no call came over it.
+"""Finds the certificate with which a connection was opened, even if no call came over it.
 
-gRPC shows certificates to calls alone, and whoever floods makes none. Its channelz, which is meant
-for looking into a running process, knows the certificate of each connection.
+gRPC reveals certificates only to calls, and a flooder makes none. But channelz, gRPC's interface
+for inspecting a running process, knows the certificate of each connection.
 """
 
 import json
@@ -14,25 +14,25 @@ from grpc._cython import cygrpc  # type: ignore[attr-defined]  # published witho
 from twinledger.credentials.certificates import to_der
 
 _SOCKETS_MAX: Final = 1 << 20
-"""In one answer. gRPC numbers them as it goes, so a second one could leave some out."""
+"""The size of one answer. gRPC numbers sockets as it goes, so paging could miss some."""
 
 
 def certificates_of(peers: Collection[str]) -> dict[str, bytes]:
-    """Return the certificates (DER) of those who hold connections to servers of this process.
+    """Returns the certificates (DER) of connections to the servers of this process, by peer.
 
-    `peers` are the other ends, as gRPC writes them. Left out is who showed no certificate or has
-    hung up. It takes some 20 us for each connection of the process.
+    `peers` are the remote ends in gRPC's notation. A peer that presented no certificate or has
+    disconnected is left out. This takes about 20 us for each connection of the process.
     """
-    found = dict[str, bytes]()
+    certificates = dict[str, bytes]()
     for server in _answer(cygrpc.channelz_get_servers, 0).get("server", ()):
         number = int(server["ref"]["serverId"])
         sockets = _answer(cygrpc.channelz_get_server_sockets, number, 0, _SOCKETS_MAX)
         for socket in sockets.get("socketRef", ()):
             peer = socket["name"].rpartition(" ")[2]
-            shown = _certificate(int(socket["socketId"])) if peer in peers else None
-            if shown:
-                found[peer] = to_der(shown)
-    return found
+            certificate = _certificate(int(socket["socketId"])) if peer in peers else None
+            if certificate:
+                certificates[peer] = to_der(certificate)
+    return certificates
 
 
 def _certificate(socket: int) -> bytes | None:
@@ -42,7 +42,7 @@ def _certificate(socket: int) -> bytes | None:
 
 
 def _answer(question: Callable[..., bytes], *numbers: int) -> dict[str, Any]:
-    """Return an answer, which is empty when what it is about is gone."""
+    """Returns the answer to a channelz query; it is empty if the object no longer exists."""
     try:
         return dict(json.loads(question(*numbers)))
     except ValueError:

@@ -1,20 +1,20 @@
-"""Hangs up on strangers who would take the last connections of a port, or all of gRPC's threads.
+"""Closes connections that would use up a port, or occupy all of gRPC's threads.
 
-gRPC closes what comes when a port holds as many connections as it may, and does not ask whose they
-are: whoever came first would keep everybody else out, without a key and without a word. So while a
-port is nearly full, this node ends connections over which no call was let in: those of the address
-with the most of them first, the oldest first. That makes room for whoever comes now, and whoever
-proves who it is stays.
+When a port is full, gRPC closes new connections regardless of whose they are. The first caller
+could thus lock out all others, without a key and without sending anything. So while a port is
+nearly full, this node closes unauthenticated connections, those over which no call was admitted. It
+starts with the address that has the most, oldest first. That makes room for new callers, and
+authenticated ones stay.
 
-A thread of gRPC reads one connection for as long as anything comes, and there are only as many as
-cores, or four. Nothing bounds frames that belong to no call (PING, SETTINGS, ...). Four connections
-full of them would keep the messages of other nodes waiting until these elect another leader. So
-whoever sends much more than its calls explain is hung up on at once, and its address is barred
-(`barring`): it would be back within milliseconds. Bytes are counted for each address, or it would
-take a new connection before one has brought too much.
+A gRPC thread reads one connection for as long as data arrives, and there are only as many threads
+as cores, or four. Nothing limits frames that belong to no call (PING, SETTINGS, ...). Four
+connections full of them would delay the messages of other nodes until those elect another leader.
+So a caller that sends much more than its calls explain is disconnected at once. Its address is
+barred too (`barring`), or it would be back within milliseconds. Bytes are counted per address, or
+it would switch connections before any one had carried too much.
 
-gRPC does not show its connections, so they are looked up among the process's open files. Each is
-duplicated for that moment: gRPC bears it, as it bears processes that are forked.
+gRPC does not expose its connections, so they are looked up among the process's open files. Each is
+duplicated briefly, which gRPC tolerates as it tolerates forked processes.
 """
 
 import asyncio
@@ -43,27 +43,32 @@ from twinledger.node.listening.channelz import certificates_of
 _FILES: Final = Path("/proc/self/fd")
 _LOOK_EVERY_S: Final = 0.05
 _LOOK_SOON_S: Final = 0.01
-"""While anybody sends too much: whoever is hung up on may be back at once."""
+"""The interval while someone sends too much: a disconnected flooder may be back at once."""
 _PAUSE_FOR_LOOK: Final = 9
-"""At most a tenth of the time is spent looking, however many there are."""
+"""At most a tenth of the time is spent on checks, however many connections there are."""
 _REPORT_EVERY_S: Final = 60.0
 _KEEP_OUT_EVERY_S: Final = 1.0
 _FLOODERS_NAMED: Final = 10
 _IPV6_NETWORK_BYTES: Final = 8
 
 EXTRA_BYTES: Final = 8 << 20
-"""What an address may bring beside calls that were let in. While the event loop is busy, some of
-each call comes before anybody looks at it: 64 KiB from a client, 4 MiB from a node. gRPC reads so
-much of a flood in a tenth of a second of processor time."""
+"""The bytes that an address may send beyond its admitted calls.
+
+While the event loop is busy, part of each call arrives before it is admitted: 64 KiB from a client,
+4 MiB from a node. gRPC reads this much of a flood in a tenth of a second of CPU time.
+"""
 _EXTRA_BYTES_PER_S: Final = 2 << 20
-"""And as time goes by, for a fortieth of a core. A gateway whose rights are gone may go on sending,
-and those that share its address must not be barred for it."""
+"""The further allowance per second, which costs a fortieth of a core.
+
+A gateway that has lost its rights may keep sending, and others at its address must not be barred
+for that.
+"""
 _FRAMING: Final = 2
-"""What comes for a call is at most so many times its messages: TLS and HTTP/2 wrap them."""
+"""The most that TLS and HTTP/2 multiply the size of a call's messages by."""
 _CONTROL: Final = 16
-"""For so many bytes that are sent to a client, one that allows more of them may come."""
+"""For every so many bytes sent to a client, it may send one byte of flow control."""
 _TCP_INFO_SENT: Final = 120
-"""Of a connection: the bytes that the other end acknowledged; after them, those that came."""
+"""The offset in TCP_INFO of the acknowledged bytes. The received bytes follow."""
 _ANY_ADDRESS: Final = bytes(16)
 """A sockaddr of AF_UNSPEC."""
 _LIBC: Final = ctypes.CDLL(None)
@@ -78,9 +83,9 @@ class Port:
     """A port and how many connections it may hold.
 
     Attributes:
-        hosts: Where it listens; an unspecified one stands for all.
-        of_address: The most connections of one address while the port is nearly full.
-        for_nodes: Whether everybody who connects shows a certificate.
+        hosts: The hosts at which it listens; an unspecified address means all.
+        of_address: The most connections from one address while the port is nearly full.
+        for_nodes: Whether every caller presents a certificate.
     """
 
     name: str
@@ -94,17 +99,17 @@ class Port:
     def at(
         cls, name: str, address: str, most: int, address_percent: int, *, for_nodes: bool = False
     ) -> Self:
-        """The port at an address, host:port, of the settings.
+        """Returns the port at an address from the settings, written as host:port.
 
         Raises:
             LedgerError: CONFIG_INVALID when the host has no address.
         """
         host, _, number = address.rpartition(":")
         try:
-            found = socket.getaddrinfo(host.strip("[]"), int(number), type=socket.SOCK_STREAM)
+            resolved = socket.getaddrinfo(host.strip("[]"), int(number), type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:
             raise LedgerError(Code.CONFIG_INVALID, f"{address}: {error}") from error
-        hosts = frozenset(_host(str(each[4][0])) for each in found)
+        hosts = frozenset(_host(str(each[4][0])) for each in resolved)
         of_address = max(1, most * address_percent // 100)
         return cls(name, hosts, int(number), most, of_address, for_nodes)
 
@@ -115,16 +120,16 @@ class Port:
 
     @property
     def calm(self) -> int:
-        """Up to this number none is closed; the rest is for those that come between two checks."""
+        """The count up to which no connection is closed; the rest is for new arrivals."""
         return self.most * 3 // 4
 
     @property
-    def for_strangers(self) -> int:
-        """The connections kept for strangers: everybody is one until its first call."""
+    def for_unauthenticated(self) -> int:
+        """The connections reserved for new callers, which have not made a call yet."""
         return self.most // 8
 
     def takes(self, host: Host, number: int) -> bool:
-        """Whether a connection to this end of it is one to this port."""
+        """Returns whether a connection with this local host and port belongs to this port."""
         everywhere = any(each.is_unspecified for each in self.hosts)
         return number == self.number and (everywhere or host in self.hosts)
 
@@ -134,11 +139,11 @@ class Connection:
     """A connection to one of this node's ports.
 
     Attributes:
-        file: Its number among the open files.
-        inode: What tells it from a later one of the same number.
+        file: Its file descriptor.
+        inode: Distinguishes it from a later connection with the same descriptor.
         port: The name of the port.
-        peer: The other end, as gRPC writes it.
-        network: What counts as one address: of IPv6 a /64, which anybody has.
+        peer: The remote end, in gRPC's notation.
+        network: The unit that counts as one address. For IPv6 a /64, since everyone has one.
     """
 
     file: int
@@ -149,28 +154,28 @@ class Connection:
 
     @property
     def host(self) -> str:
-        """The other end without its port."""
+        """The remote end without its port."""
         return unquote(self.peer.partition(":")[2].rpartition(":")[0])
 
     @property
     def address(self) -> Address:
-        """Who has it, as far as that is known without a call."""
+        """The caller, as far as it is known without a call."""
         return self.port, self.network
 
     def traffic(self) -> tuple[int, int]:
-        """Return how many bytes were sent and received; none when it is closed."""
+        """Returns how many bytes were sent and received; zeros if it is closed."""
         try:
-            # Not a duplicate, which would take twice as long. If the number is another's by now, so
-            # is the result, but `end` will notice.
-            held = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 0, fileno=self.file)
+            # A duplicate would take twice as long. If the descriptor has been reused, the result is
+            # another connection's, but `end` notices that.
+            sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 0, fileno=self.file)
         except OSError:
             return 0, 0
         try:
-            info = held.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO_SENT + 16)
+            info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO_SENT + 16)
         except OSError:
             return 0, 0
         finally:
-            held.detach()
+            sock.detach()
         received = _TCP_INFO_SENT + 8
         return (
             int.from_bytes(info[_TCP_INFO_SENT:received], sys.byteorder),
@@ -178,31 +183,31 @@ class Connection:
         )
 
     def beside(self, of_calls: int) -> int:
-        """Return how many bytes have come beside so many of calls."""
+        """Returns how many received bytes are not explained by `of_calls` bytes of calls."""
         sent, received = self.traffic()
         return max(0, received - sent // _CONTROL - _FRAMING * of_calls)
 
     def end(self) -> None:
-        """Hang up, and drop what has come and was not read. gRPC notices, and closes the file."""
-        # The number may be another's by now, but not that of a duplicate.
-        with suppress(OSError), socket.socket(fileno=os.dup(self.file)) as held:
-            if os.fstat(held.fileno()).st_ino == self.inode:
-                # After a shutdown gRPC would go on reading what has come.
-                _LIBC.connect(held.fileno(), _ANY_ADDRESS, len(_ANY_ADDRESS))
+        """Disconnects and drops unread data. gRPC notices, and closes the file."""
+        # The descriptor may have been reused, so check the inode on a duplicate.
+        with suppress(OSError), socket.socket(fileno=os.dup(self.file)) as sock:
+            if os.fstat(sock.fileno()).st_ino == self.inode:
+                # After a mere shutdown gRPC would go on reading the data that has arrived.
+                _LIBC.connect(sock.fileno(), _ANY_ADDRESS, len(_ANY_ADDRESS))
 
 
 def surplus(
     connections: Sequence[Connection], known: Container[str], port: Port
 ) -> list[Connection]:
-    """Return which of all connections of a port to end; they are given in the order they came.
+    """Returns the connections of a port to close. `connections` are all of them, oldest first.
 
-    `known` are the peers of whom a call was let in. Of their connections only such are ended as an
-    address has beyond its part, the newest of them, and only if they alone nearly fill the port.
+    `known` are the peers with an admitted call. Their connections are closed only if they alone
+    nearly fill the port, and then only the newest ones beyond their address's share.
     """
-    strangers = [each for each in connections if each.peer not in known]
+    unauthenticated = [each for each in connections if each.peer not in known]
     trusted = [each for each in connections if each.peer in known]
-    room = max(port.calm - len(trusted), port.for_strangers)
-    oldest_last = sorted(_numbered(reversed(strangers)), key=lambda each: each[0])
+    room = max(port.calm - len(trusted), port.for_unauthenticated)
+    oldest_last = sorted(_numbered(reversed(unauthenticated)), key=lambda each: each[0])
     ended = [each for _, each in oldest_last[room:]]
     beyond = [each for number, each in _numbered(trusted) if number >= port.of_address]
     over = min(len(beyond), max(0, len(trusted) - port.calm))
@@ -210,7 +215,7 @@ def surplus(
 
 
 def _numbered(connections: Iterable[Connection]) -> Iterable[tuple[int, Connection]]:
-    """Number the connections of each address from 0."""
+    """Numbers the connections of each address from 0."""
     counts = Counter[bytes]()
     for each in connections:
         yield counts[each.network], each
@@ -219,18 +224,18 @@ def _numbered(connections: Iterable[Connection]) -> Iterable[tuple[int, Connecti
 
 @dataclass(slots=True)
 class Floods:
-    """Counts what addresses bring beside their calls, over one connection after another."""
+    """Counts the bytes that each address sends beyond its calls, across its connections."""
 
     _of: Mapping[Connection, int] = field(default_factory=dict)
-    """What each open connection has brought."""
+    """The extra bytes of each open connection."""
     _sums: Mapping[Address, int] = field(default_factory=dict)
-    """What each address has, less what it may as time goes by."""
+    """The extra bytes of each address, less its allowance for the time that has passed."""
     _counted_s: float = 0.0
 
     def count(self, extra: Mapping[Connection, int], now_s: float) -> set[Connection]:
-        """Take what open connections have brought so far; return those by which somebody floods.
+        """Records the open connections' extra bytes so far, and returns those that flood.
 
-        It may be less than the last time: the calls that explain it have been looked at.
+        A count may be lower than last time, if the calls that explain it have been admitted since.
         """
         drained = int(_EXTRA_BYTES_PER_S * (now_s - self._counted_s))
         sums: Counter[Address] = Counter(
@@ -249,43 +254,43 @@ class OpenConnections:
     """The connections of this process to some ports. Used by one thread at a time."""
 
     def __init__(self, ports: Sequence[Port]) -> None:
-        """Nothing is looked up yet."""
+        """Looks nothing up yet."""
         self._ports = ports
         self.took_s = 0.0
-        """Processor time of the last look."""
-        self._found: dict[tuple[int, int], Connection | None] = {}
+        """The CPU time of the last lookup."""
+        self._connections: dict[tuple[int, int], Connection | None] = {}
 
     def look(self) -> list[Connection]:
-        """Return what is open now, in the order it came.
+        """Returns the open connections, oldest first.
 
         Raises:
-            OSError: not one more file can be opened, which looking takes.
+            OSError: no more files can be opened, and the lookup needs one.
         """
         began_s = time.thread_time()
         now = dict.fromkeys(_open_sockets())
-        kept = {key: found for key, found in self._found.items() if key in now}
-        fresh = {key: self._read(*key) for key in now if key not in kept}
-        self._found = kept | fresh
+        remaining = {key: connection for key, connection in self._connections.items() if key in now}
+        fresh = {key: self._read(*key) for key in now if key not in remaining}
+        self._connections = remaining | fresh
         self.took_s = time.thread_time() - began_s
-        return [each for each in self._found.values() if each is not None]
+        return [each for each in self._connections.values() if each is not None]
 
     def beside_calls(
         self, connections: Iterable[Connection], of_calls: Mapping[str, int]
     ) -> dict[Connection, int]:
-        """Return how many bytes have come over connections beside those of their peers' calls."""
+        """Returns for each connection the received bytes that its peer's calls do not explain."""
         began_s = time.thread_time()
         extra = {each: each.beside(of_calls.get(each.peer, 0)) for each in connections}
         self.took_s += time.thread_time() - began_s
         return extra
 
     def _read(self, file: int, inode: int) -> Connection | None:
-        """Look at a socket; None when it is no connection to one of the ports."""
-        held = _duplicate(file)
-        if held is None:
+        """Inspects a socket. Returns None if it is not a connection to one of the ports."""
+        sock = _duplicate(file)
+        if sock is None:
             return None
-        with suppress(OSError), held:
+        with suppress(OSError), sock:
             # Raises when it listens, or when the other end has gone.
-            here, there = held.getsockname(), held.getpeername()
+            here, there = sock.getsockname(), sock.getpeername()
             host, peer = _host(here[0]), _host(there[0])
             for port in self._ports:
                 if port.takes(host, here[1]):
@@ -295,36 +300,36 @@ class OpenConnections:
 
 
 def listening_sockets(port: Port) -> list[socket.socket]:
-    """Return duplicates of the sockets by which this process listens at a port.
+    """Returns duplicates of the sockets with which this process listens at a port.
 
     Raises:
         OSError: not one more file can be opened.
     """
     listening = dict[int, socket.socket]()
-    with ExitStack() as duplicates:  # all are closed if not all can be had
+    with ExitStack() as duplicates:  # closes all of them if one fails
         for file, _ in list(_open_sockets()):
-            held = _duplicate(file)
-            if held is None:
+            sock = _duplicate(file)
+            if sock is None:
                 continue
-            inode = os.fstat(held.fileno()).st_ino
-            # While connections are looked at in another thread, a socket has a second number.
-            if inode not in listening and _listens_at(port, held):
-                listening[inode] = duplicates.enter_context(held)
+            inode = os.fstat(sock.fileno()).st_ino
+            # While another thread inspects connections, a socket has a second descriptor.
+            if inode not in listening and _listens_at(port, sock):
+                listening[inode] = duplicates.enter_context(sock)
             else:
-                held.close()
+                sock.close()
         duplicates.pop_all()
     return list(listening.values())
 
 
-def _listens_at(port: Port, held: socket.socket) -> bool:
-    if not held.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+def _listens_at(port: Port, sock: socket.socket) -> bool:
+    if not sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
         return False
-    host, number = held.getsockname()[:2]
+    host, number = sock.getsockname()[:2]
     return port.takes(_host(host), number)
 
 
 def _duplicate(file: int) -> socket.socket | None:
-    """Duplicate an open socket; None when it is closed by now, or none of TCP.
+    """Duplicates an open socket. Returns None if it has been closed, or is not TCP.
 
     Raises:
         OSError: not one more file can be opened.
@@ -336,13 +341,13 @@ def _duplicate(file: int) -> socket.socket | None:
             raise
         return None
     try:
-        held = socket.socket(fileno=copy)
-    except OSError:  # the number is another file's by now
+        sock = socket.socket(fileno=copy)
+    except OSError:  # the descriptor has been reused for another file
         os.close(copy)
         return None
-    if held.family in (socket.AF_INET, socket.AF_INET6):
-        return held
-    held.close()
+    if sock.family in (socket.AF_INET, socket.AF_INET6):
+        return sock
+    sock.close()
     return None
 
 
@@ -359,7 +364,7 @@ def _open_sockets() -> Iterable[tuple[int, int]]:
 
 
 def _host(text: str) -> Host:
-    """The host of a socket's address; gRPC listens to IPv4 by sockets of IPv6."""
+    """Returns the host of a socket's address. gRPC listens to IPv4 with IPv6 sockets."""
     host = ipaddress.ip_address(text.partition("%")[0])
     return (isinstance(host, ipaddress.IPv6Address) and host.ipv4_mapped) or host
 
@@ -381,34 +386,31 @@ class ConnectionWatch:
     note_flood: Callable[[bytes], str]
     """Called with the certificate of a node that floods; returns its name."""
     _open: dict[str, int] = field(default_factory=dict)
-    """How many connections each port holds, by its name."""
+    """The number of connections of each port, by its name."""
     _known: dict[str, int] = field(default_factory=dict)
-    """The peers of whom a call was let in, with the bytes that may have come for their calls."""
+    """The peers with an admitted call, and how many bytes their calls explain."""
     _ended: Counter[str] = field(default_factory=Counter)
-    """Since the last report, by its reason."""
+    """The connections closed since the last report, by reason."""
     _report_at_s: dict[str, float] = field(default_factory=dict)
     _blind: bool = False
     _floods: Floods = field(default_factory=Floods)
     _barring: Barring = field(default_factory=Barring)
     _kept_out: dict[str, frozenset[bytes]] = field(default_factory=dict)
-    """Whom the kernel keeps out of each port."""
+    """The networks that the kernel filters on each port."""
     _kept_out_s: float = 0.0
-    """When it was last told."""
-    _untold: bool = False
-    """Whether it did not take that: then it may keep out whom it should let in by now."""
+    """When the filters were last set."""
+    _filter_failed: bool = False
+    """Whether setting them failed, so that expired bars may still be in force."""
     _flooders: dict[Address, str] = field(default_factory=dict)
-    """Who floods from each address, in words."""
+    """A description of the flooder at each address."""
 
     def expect_bytes(self, peer: str, count: int) -> None:
-        """Note that so many more bytes may come from a peer, for a call that was let in.
-
-        Fewer when `count` is negative.
-        """
+        """Notes that a peer may send `count` more bytes for an admitted call; fewer if negative."""
         if count > 0 or peer in self._known:
             self._known[peer] = self._known.get(peer, 0) + count
 
     def warnings(self) -> list[str]:
-        """Name who floods, and the ports that are more than half full, for the operator."""
+        """Returns warnings that name flooders, and ports that are more than half full."""
         lately = self._barring.lately(time.monotonic())[-_FLOODERS_NAMED:]
         return [
             f"The port of {address[0]} is flooded by {self._flooders[address]}."
@@ -420,88 +422,90 @@ class ConnectionWatch:
         ]
 
     async def run(self) -> None:
-        """Look for ever, often enough that nobody can fill a port in between."""
+        """Checks the connections for ever, so often that nobody can fill a port in between."""
         connections, loop = OpenConnections(self.ports), asyncio.get_running_loop()
         suspects = set[Address]()
-        # A thread of its own: it must not wait for what clients ask for.
+        # Use a separate thread, which never waits behind the requests of clients.
         with ThreadPoolExecutor(1, "connections") as thread:
             while True:
                 pause_s = _LOOK_SOON_S if suspects else _LOOK_EVERY_S
                 await asyncio.sleep(max(pause_s, _PAUSE_FOR_LOOK * connections.took_s))
-                before = frozenset(self._known)
+                previous = frozenset(self._known)
                 try:
-                    found = await loop.run_in_executor(thread, connections.look)
+                    current = await loop.run_in_executor(thread, connections.look)
                 except OSError as error:
                     self._note_blind(error)
                     continue
                 self._blind = False
-                # What became known meanwhile may not have been open when they were listed.
-                for gone in before - {each.peer for each in found}:
+                # Peers admitted during the lookup may not have been connected when it began.
+                for gone in previous - {each.peer for each in current}:
                     del self._known[gone]
                 extra = await loop.run_in_executor(
-                    thread, connections.beside_calls, found, dict(self._known)
+                    thread, connections.beside_calls, current, dict(self._known)
                 )
                 flooding = self._floods.count(extra, time.monotonic())
-                # Not the first time: calls may have come without being looked at yet.
+                # Act only the second time: calls may have arrived that are not admitted yet.
                 again = {each for each in flooding if each.address in suspects}
                 suspects = {each.address for each in flooding}
                 if again:
-                    # Before they are ended, and nothing is known of them any more.
+                    # Look this up first: nothing is known of a connection once it is closed.
                     certificates = await loop.run_in_executor(thread, self._certificates, again)
                     self._bar(again, certificates)
                 await loop.run_in_executor(thread, self._keep_out)
-                await loop.run_in_executor(thread, _end_all, again | self._under_way(found))
+                await loop.run_in_executor(thread, _end_all, again | self._left_of_barred(current))
                 for port in self.ports:
-                    ended = self._surplus(port, found)
+                    ended = self._surplus(port, current)
                     await loop.run_in_executor(thread, _end_all, ended)
 
     def _certificates(self, flooding: Iterable[Connection]) -> Mapping[str, bytes]:
-        """Return the certificates of nodes that flood. It is slow: only if they are barred anew."""
+        """Returns the certificates of flooding nodes. It is slow, so it skips barred addresses."""
         for_nodes = {port.name for port in self.ports if port.for_nodes}
         fresh = [each for each in flooding if each.network not in self._kept_out.get(each.port, ())]
         peers = {each.peer for each in fresh if each.port in for_nodes}
         return certificates_of(peers) if peers else {}
 
     def _bar(self, flooding: Collection[Connection], certificates: Mapping[str, bytes]) -> None:
-        """Bar the addresses of those who flood, and name them as far as they are known."""
+        """Bars the addresses of flooders, and names the flooders where possible."""
         now_s = time.monotonic()
         for each in flooding:
             self._barring.bar(each.address, now_s)
-            shown = certificates.get(each.peer)
-            if shown is not None:
-                self._flooders[each.address] = f"{self.note_flood(shown)} from {each.host}"
+            certificate = certificates.get(each.peer)
+            if certificate is not None:
+                self._flooders[each.address] = f"{self.note_flood(certificate)} from {each.host}"
             else:
                 self._flooders.setdefault(each.address, each.host)
         self._flooders = {each: self._flooders[each] for each in self._barring.lately(now_s)}
         self._report("a port is flooded: whoever does it is hung up on", list(flooding))
 
-    def _under_way(self, found: Iterable[Connection]) -> set[Connection]:
-        """Return what barred addresses have beside connections over which a call was let in."""
-        strangers = [each for each in found if each.peer not in self._known]
-        return {each for each in strangers if each.network in self._kept_out.get(each.port, ())}
+    def _left_of_barred(self, connections: Iterable[Connection]) -> set[Connection]:
+        """Returns the unauthenticated connections that barred addresses still have."""
+        unauthenticated = [each for each in connections if each.peer not in self._known]
+        return {
+            each for each in unauthenticated if each.network in self._kept_out.get(each.port, ())
+        }
 
     def _keep_out(self) -> None:
-        """Have the kernel take no connections from addresses that are barred now.
+        """Makes the kernel refuse connections from the addresses that are barred now.
 
-        Once a second, because a port may have a new server.
+        It repeats this once a second, because a port may have a new server.
         """
         now_s = time.monotonic()
         every = {port.name: self._barring.barred(port.name, now_s) for port in self.ports}
         barred = {name: networks for name, networks in every.items() if networks}
         soon = now_s < self._kept_out_s + _KEEP_OUT_EVERY_S
-        if barred == self._kept_out and (soon or not (barred or self._untold)):
+        if barred == self._kept_out and (soon or not (barred or self._filter_failed)):
             return
-        self._kept_out, self._kept_out_s, self._untold = barred, now_s, True
-        # Where the kernel cannot do this, whoever comes is hung up on.
+        self._kept_out, self._kept_out_s, self._filter_failed = barred, now_s, True
+        # If the kernel cannot filter, new connections of flooders are closed instead.
         with suppress(OSError):
             for port in self.ports:
                 for each in listening_sockets(port):
                     with each:
                         keep_out(each, every[port.name])
-            self._untold = False
+            self._filter_failed = False
 
-    def _surplus(self, port: Port, found: Iterable[Connection]) -> list[Connection]:
-        of_port = [each for each in found if each.port == port.name]
+    def _surplus(self, port: Port, connections: Iterable[Connection]) -> list[Connection]:
+        of_port = [each for each in connections if each.port == port.name]
         self._open[port.name] = len(of_port)
         ended = surplus(of_port, self._known, port)
         if ended:

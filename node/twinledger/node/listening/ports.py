@@ -1,18 +1,18 @@
-"""Opens listening ports. Nothing else in the node does: here it is decided who may connect.
+"""Opens the node's gRPC ports, and decides by TLS who may connect.
 
 The credentials of a gRPC server never change. gRPC (1.85.1) accepts new ones for a running server,
 but frees the previous ones while handshakes of other connections still use them, and the process
 dies. So when a port needs other credentials, a new server takes it over:
 
-1. The new server listens beside the previous one (SO_REUSEPORT), and soon the kernel gives it every
-   new connection.
-2. When the previous one has accepted those that had begun, its listening socket is shut down. That
-   server keeps its connections and goes on answering calls: `stop` would cancel those that are just
-   arriving.
-3. Previous servers are stopped when there are too many. Whoever is connected then connects again.
+    1. The new server listens beside the previous one (SO_REUSEPORT), and soon the kernel gives it
+       every new connection.
+    2. Once the previous server has accepted its pending connections, its listening socket is shut
+       down. It keeps its connections and goes on answering calls, because `stop` would cancel calls
+       that are just arriving.
+    3. Previous servers are stopped when there are too many. Their clients then reconnect.
 
-gRPC counts connections and calls for each server. `ConnectionWatch` and `Intake` count them for the
-port, whichever server has them.
+gRPC counts connections and calls per server. `ConnectionWatch` and `Intake` count them per port,
+across its servers.
 """
 
 import asyncio
@@ -33,53 +33,55 @@ from twinledger.node.calls.intake import MAX_OPEN_CALLS
 from twinledger.node.listening.connections import Port, listening_sockets
 
 _MAX_CALLS: Final = 2 * MAX_OPEN_CALLS
-"""Where gRPC itself refuses, without a word; our own gate closes long before."""
+"""The limit at which gRPC itself refuses calls silently. `Intake` refuses long before."""
 
 _OPTIONS: Final = (
     ("grpc.max_send_message_length", ANSWER_BYTES_MAX),
-    # What nobody reads stays with the client. gRPC would raise how much it gathers for each call
-    # with the connection's speed, to many MiB.
+    # Leave unread data with the client. gRPC would otherwise raise its buffer for each call with
+    # the connection's speed, to many MiB.
     ("grpc.http2.bdp_probe", 0),
     ("grpc.max_metadata_size", 16 << 10),
     # A client that lost power sends no FIN: without a ping its streams would be open for ever.
     ("grpc.keepalive_time_ms", 60_000),
     ("grpc.keepalive_timeout_ms", 20_000),
-    # Clients ping quiet streams every 20 s; gRPC's default would hang up on them.
+    # Clients ping quiet streams every 20 s; by default gRPC would disconnect them.
     ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
     ("grpc.keepalive_permit_without_calls", 1),
-    # Who floods is named by it (`channelz`).
+    # Needed to name a flooding node (`channelz`).
     ("grpc.enable_channelz", 1),
-    # Whoever connects has this long to say who it is.
+    # The time that a new connection has for its handshake.
     ("grpc.server_handshake_timeout_ms", 10_000),
 )
 
 SERVERS_MAX: Final = 16
-"""Of one port, those included that were replaced. A peer that connects stays connected for as many
-changes, however fast a hostile member makes them."""
+"""The most servers of one port, including replaced ones.
+
+A peer stays connected through this many changes, however fast a hostile member makes them.
+"""
 
 SETTLE_S = 1.0
-"""How long a connection may take to come about: a round trip, also of a node that is far away."""
+"""How long establishing a connection may take: one round trip, even to a distant node."""
 _SETTLE_TRIES: Final = 20
 
 _SO_ATTACH_REUSEPORT_CBPF: Final = 51
-"""Of Linux; Python does not name it."""
+"""A constant of Linux that Python does not define."""
 _RETURN_SECOND: Final = struct.pack("=HBBI", 0x06, 0, 0, 1)
-"""BPF_RET | BPF_K, 1: of the sockets that listen at an address, the second. Without one, any."""
+"""BPF_RET | BPF_K, 1: selects the second socket that listens at an address, or else any."""
 _TCP_INFO_UNACKED: Final = 24
-"""Of a listening socket: how many connections wait to be accepted."""
+"""The offset in a listening socket's TCP_INFO of the number of pending connections."""
 
 
 class Tls(NamedTuple):
-    """What a server presents in TLS handshakes, and which clients it accepts."""
+    """The certificates that a server presents in TLS handshakes, and the clients it accepts."""
 
     pairs: list[tuple[bytes, bytes]]
-    """Private keys and certificates (PEM), the first unless a client asks for another's name."""
+    """Private keys and certificates (PEM). The first is used unless a client names another."""
     roots: bytes | None = None
     """The certificates (PEM) of which each client must present one; None accepts every client."""
 
     @classmethod
     def of(cls, own: Sequence[Credential], roots: bytes | None = None) -> Self:
-        """TLS with these keys and certificates."""
+        """Returns TLS settings with these keys and certificates."""
         return cls([(each.key, to_pem(each.certificate)) for each in own], roots)
 
 
@@ -92,18 +94,19 @@ def new_server(
     *,
     takes_over: bool,
 ) -> grpc.aio.Server:
-    """Return a gRPC server without a port yet.
+    """Returns a gRPC server that has no port yet.
 
     Args:
-        message_bytes: The largest message that it accepts; gRPC refuses others by their headers.
-        unread_bytes: How much it takes of each call before anybody reads it. A stream gets no
-            further than this in each round trip.
-        calls: How many each connection may have open.
-        connections: How many each host that it listens at holds. What comes beyond is closed at
+        message_bytes: The largest message that it accepts. gRPC refuses larger ones by their
+            headers.
+        unread_bytes: How much of each call it buffers before that is read. A stream advances by at
+            most this much in each round trip.
+        calls: The most open calls of one connection.
+        connections: The most connections at each host where it listens. Further ones are closed at
             once, before a handshake.
-        handlers: Answer the calls.
-        takes_over: Whether a server of this process may listen at the same address. Without it
-            nobody may: two nodes must never share a port by accident.
+        handlers: The handlers of the calls.
+        takes_over: Whether it may share its address with a server of this process. Otherwise it
+            shares with nobody: two nodes must never share a port by accident.
     """
     options = (
         *_OPTIONS,
@@ -117,14 +120,14 @@ def new_server(
 
 
 class NewServer(Protocol):
-    """Makes a server for one port."""
+    """A factory of servers for one port."""
 
     def __call__(self, *, takes_over: bool) -> grpc.aio.Server:
-        """Return a server without a port yet."""
+        """Returns a server that has no port yet."""
 
 
 class ServedPort:
-    """A listening port, with one server after another."""
+    """A listening port whose server is replaced when its credentials change."""
 
     def __init__(
         self,
@@ -134,14 +137,14 @@ class ServedPort:
         tls: Callable[[], Tls | None],
         grace_s: float,
     ) -> None:
-        """Nothing listens yet.
+        """Prepares the port without listening yet.
 
         Args:
-            port: Where connections arrive.
-            address: The same as host:port.
-            server: Makes a server for it, as `new_server` does.
-            tls: Returns what the port is to use now; None where nothing is encrypted.
-            grace_s: How long calls may go on when their server stops.
+            port: The port and its limits.
+            address: The same port as host:port.
+            server: Creates a server for it, as `new_server` does.
+            tls: Returns the port's current credentials; None if nothing is encrypted.
+            grace_s: How long calls may continue when their server stops.
         """
         self.port = port
         self._address, self._new_server, self._wanted = address, server, tls
@@ -151,7 +154,7 @@ class ServedPort:
         """The newest, which listens, is the last."""
 
     async def open(self) -> None:
-        """Start to listen.
+        """Starts listening.
 
         Raises:
             LedgerError: ADDRESS_IN_USE.
@@ -161,7 +164,7 @@ class ServedPort:
         self._tls = wanted
 
     async def update(self) -> None:
-        """Have a new server take over if the port is to use other credentials than it does.
+        """Replaces the listening server if the port's credentials have changed.
 
         Raises:
             LedgerError: ADDRESS_IN_USE; the previous server goes on.
@@ -177,14 +180,14 @@ class ServedPort:
                 each.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
             await self._serve(wanted, takes_over=True)
             for each in previous:
-                # A kernel that cannot do this gives some to the previous server until it is shut
-                # down; whoever it had not accepted then connects again.
+                # A kernel without this feature gives some connections to the previous server until
+                # it is shut down. Those not accepted by then reconnect.
                 with suppress(OSError):
                     leave_to_next(each)
             await _all_accepted(previous)
             for each in previous:
                 each.shutdown(socket.SHUT_RDWR)
-        # Not before the previous server is out of use: what fails until then is done again.
+        # Set only once the previous server is out of use, so that a failed update is repeated.
         self._tls = wanted
         while len(self._servers) > SERVERS_MAX:
             # If a `stop` is cancelled after its grace, every later one raises CancelledError, and
@@ -193,7 +196,7 @@ class ServedPort:
             del self._servers[0]
 
     async def _listening(self) -> list[socket.socket]:
-        """Duplicates of the sockets that listen here, looked up in a thread: there may be many."""
+        """Returns duplicates of the listening sockets. A thread finds them among many files."""
         looking = asyncio.create_task(asyncio.to_thread(listening_sockets, self.port))
         try:
             return await asyncio.shield(looking)
@@ -204,7 +207,7 @@ class ServedPort:
             raise
 
     async def close(self) -> None:
-        """Stop all servers."""
+        """Stops all servers."""
         await asyncio.gather(*(server.stop(self._grace_s) for server in self._servers))
 
     async def _serve(self, tls: Tls | None, *, takes_over: bool) -> None:
@@ -221,7 +224,7 @@ class ServedPort:
 
 
 def listen(server: grpc.aio.Server, address: str, tls: Tls | None) -> None:
-    """Open a server's port; without TLS it speaks plaintext.
+    """Opens a server's port; without TLS it speaks plaintext.
 
     Raises:
         LedgerError: ADDRESS_IN_USE.
@@ -241,7 +244,7 @@ def listen(server: grpc.aio.Server, address: str, tls: Tls | None) -> None:
 
 
 def leave_to_next(listening: socket.socket) -> None:
-    """Have the kernel give all new connections to the second socket that listens at the address."""
+    """Makes the kernel give all new connections to the second socket at the same address."""
     program = ctypes.create_string_buffer(_RETURN_SECOND)
     # struct sock_fprog: how many instructions, and where they are.
     value = struct.pack("HP", 1, ctypes.addressof(program))
@@ -249,7 +252,7 @@ def leave_to_next(listening: socket.socket) -> None:
 
 
 async def _all_accepted(listening: Sequence[socket.socket]) -> None:
-    """Wait until nobody waits to be accepted, but not for ever: a server may be out of files."""
+    """Waits until no connection is pending, but not for ever: a server may be out of files."""
     for _ in range(_SETTLE_TRIES):
         await asyncio.sleep(SETTLE_S)
         if not any(_waiting(each) for each in listening):

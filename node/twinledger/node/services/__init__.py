@@ -1,11 +1,11 @@
-"""What clients, operators and peers may call: thin translations between the wire and the node.
+"""The handlers of the RPCs of clients, operators and peers.
 
-Nothing here decides: a handler checks the shape of its request, asks the part that knows, and
-answers. Errors are raised as LedgerError and leave as google.rpc.Status in one place.
+A handler checks its request, asks the responsible part of the node, and answers. It never
+authenticates or bounds a call itself: `calls` does that, as the handler's `@rpc` line declares.
+Errors are raised as LedgerError.
 
-Read in this order: methods (who may call what, and with how much), handlers (how a service is put
-on a server and how errors leave), authenticator (who calls), intake (how much at once), readers (threads
-that read, in turns), shares (how much other nodes may take) and closing (how a call is ended from
-outside); then ledger_service, twin_service, consortium_service, operator_service, peer_service, and
-rendering (records to messages).
+Read in this order: `ledger_service` with `outcomes` (submitting) and `proving`, `permitted_claims`
+and `proof_visibility` (proofs); `twin_service` with `visibility`, `updates` and `watchers`;
+`consortium_service`, `operator_service` and `health_service`; `peer_service` with `peer_proofs`.
+`rendering` turns records into messages.
 """

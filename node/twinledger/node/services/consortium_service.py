@@ -29,7 +29,7 @@ from twinledger.v1 import consortium_service_pb2 as pb
 
 @dataclass(slots=True)
 class ConsortiumService:
-    """The implementation; every method serves the rpc of its name."""
+    """The handlers of ConsortiumService."""
 
     DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["ConsortiumService"]
 
@@ -38,7 +38,7 @@ class ConsortiumService:
 
     @rpc(Audience.IDENTITIES, FIELDS)
     def get_consortium(self, _: pb.GetConsortiumRequest) -> pb.GetConsortiumResponse:
-        """Return the members and their nodes."""
+        """Returns the members and their nodes."""
         with self.chain.snapshot() as state:
             consortium = load_consortium(state)
             height = state.applied_height or 0
@@ -54,7 +54,7 @@ class ConsortiumService:
 
     @rpc(Audience.IDENTITIES, FIELDS)
     def list_proposals(self, request: pb.ListProposalsRequest) -> pb.ListProposalsResponse:
-        """Return a page of proposals, the newest first."""
+        """Returns a page of proposals, the newest first."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             newest = count(state)
@@ -73,7 +73,7 @@ class ConsortiumService:
 
     @rpc(Audience.IDENTITIES, FIELDS)
     def list_identities(self, request: pb.ListIdentitiesRequest) -> pb.ListIdentitiesResponse:
-        """Return a page of identities."""
+        """Returns a page of identities."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             page = list(

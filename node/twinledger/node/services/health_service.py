@@ -29,36 +29,33 @@ _UNKNOWN: Final = HealthCheckResponse(status=HealthCheckResponse.SERVICE_UNKNOWN
 
 @dataclass(frozen=True, slots=True)
 class HealthService:
-    """The implementation; every method serves the rpc of its name.
-
-    All services of a node serve until it is stopped.
-    """
+    """The handlers of the health protocol. All services of a node serve until it stops."""
 
     DESCRIPTOR: ClassVar = health_pb2.DESCRIPTOR.services_by_name["Health"]
 
     services: frozenset[str]
-    """By their full names; the empty one stands for the whole node."""
+    """The full names of the services. The empty name means the whole node."""
     _leaving: asyncio.Event = field(default_factory=asyncio.Event)
 
     def leave(self) -> None:
-        """Answer from now on that nothing is served."""
+        """Reports NOT_SERVING from now on."""
         self._leaving.set()
 
     @rpc(Audience.ANYBODY, FIELDS)
     async def check(self, request: HealthCheckRequest) -> HealthCheckResponse:
-        """Tell whether a service is served."""
+        """Returns the status of a service."""
         if request.service not in self.services:
             raise LedgerError(Code.SERVICE_NOT_FOUND, request.service)
         return self._now()
 
     @rpc(Audience.ANYBODY, FIELDS)
     async def list(self, _: HealthListRequest) -> HealthListResponse:
-        """Tell of every service whether it is served."""
+        """Returns the status of every service."""
         return HealthListResponse(statuses=dict.fromkeys(self.services, self._now()))
 
     @rpc(Audience.ANYBODY, FIELDS)
     async def watch(self, request: HealthCheckRequest) -> AsyncIterator[HealthCheckResponse]:
-        """Tell whether a service is served, and again when that changes."""
+        """Yields the status of a service, and again when it changes."""
         if request.service not in self.services:
             yield _UNKNOWN
         elif not self._leaving.is_set():

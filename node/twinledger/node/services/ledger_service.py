@@ -31,15 +31,15 @@ from twinledger.v1 import ledger_service_pb2 as pb
 MAX_BATCH: Final = 1000
 TRANSACTION_ID_BYTES: Final = 32
 MAX_STREAM_WAITING: Final = 8192
-"""Transactions of one stream that wait for an outcome; then the stream is not read further."""
+"""The most pending transactions of one stream. Beyond that the stream is not read further."""
 
 CERTIFYING_S: Final = 3.0
-"""How long a proof waits for a height to be certified; then the caller is told how far it is."""
+"""How long a proof waits for a height to be certified, before the caller gets an error."""
 
 
 @dataclass(slots=True, kw_only=True)
 class LedgerService:
-    """The implementation; every method serves the rpc of its name."""
+    """The handlers of LedgerService."""
 
     DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["LedgerService"]
 
@@ -54,7 +54,7 @@ class LedgerService:
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
     async def submit(self, request: pb.SubmitRequest, caller: Caller) -> pb.SubmitResponse:
-        """Submit one transaction; the call itself counts as the request."""
+        """Submits one transaction. The call itself has been counted against the rate limit."""
         async with self._outcomes(caller) as outcomes:
             await outcomes.submit(self.submission, [request.transaction], 0, request.wait_for)
             _, transaction_id, outcome = await outcomes.next()
@@ -66,7 +66,7 @@ class LedgerService:
     async def submit_batch(
         self, request: pb.SubmitBatchRequest, caller: Caller
     ) -> pb.SubmitBatchResponse:
-        """Submit many transactions, each on its own."""
+        """Submits many transactions, each with its own outcome."""
         _check_batch(request.transactions)
         count = len(request.transactions)
         results: list[pb.SubmitResult] = [pb.SubmitResult()] * count
@@ -81,7 +81,7 @@ class LedgerService:
     async def submit_stream(
         self, requests: AsyncIterator[pb.SubmitStreamRequest], caller: Caller
     ) -> AsyncIterator[pb.SubmitStreamResponse]:
-        """Submit without end; results leave as they are known."""
+        """Submits a stream of transactions, and yields their results as they become known."""
         async with self._outcomes(caller) as outcomes:
             reader = asyncio.create_task(self._read_stream(requests, outcomes, caller))
             reader.add_done_callback(outcomes.wake)
@@ -93,11 +93,11 @@ class LedgerService:
                 reader.cancel()
 
     def _outcomes(self, caller: Caller) -> Outcomes:
-        """Collect outcomes; those that stand in blocks already are read in the caller's turn."""
+        """Returns a collector of outcomes. It reads stored ones in the caller's turn."""
         run, sender = self.readers.run, caller.sender
         return Outcomes(
             self.feed,
-            lambda asked: run(sender, settled, self.chain, asked),
+            lambda locations: run(sender, settled, self.chain, locations),
             Account(sender.party, sender.caller),
         )
 
@@ -118,7 +118,7 @@ class LedgerService:
         first: int,
         caller: Caller,
     ) -> None:
-        """Submit as many as the caller may now; the rest is refused, each with its delay."""
+        """Submits as many as the rate limit allows, and refuses the rest with a retry delay."""
         passed = caller.take(len(request.transactions))
         taken, refused = request.transactions[:passed], request.transactions[passed:]
         await outcomes.submit(self.submission, taken, first, request.wait_for)
@@ -129,26 +129,26 @@ class LedgerService:
     def get_transaction(
         self, request: pb.GetTransactionRequest, caller: Caller
     ) -> pb.GetTransactionResponse:
-        """Tell what is known of a transaction that somebody of the caller's member has signed."""
+        """Returns the status of a transaction that an identity of the caller's member signed."""
         if len(request.transaction_id) != TRANSACTION_ID_BYTES:
             raise LedgerError(Code.BAD_REQUEST, "a transaction id has 32 bytes")
         transaction_id = TransactionId(request.transaction_id)
-        known = self.submission.status(transaction_id)
-        standing = settled(self.chain, [known])[0] if isinstance(known, Location) else known
+        stored = self.submission.status(transaction_id)
+        status = settled(self.chain, [stored])[0] if isinstance(stored, Location) else stored
         if caller.record.role not in READ_ALL and not self._signed(transaction_id, caller):
-            standing = None  # its receipt names twins that the caller may not be allowed to see
-        return pb.GetTransactionResponse(status=self._status(transaction_id, standing))
+            status = None  # its receipt names twins that the caller may not be allowed to see
+        return pb.GetTransactionResponse(status=self._status(transaction_id, status))
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     def get_block(self, request: pb.GetBlockRequest, _caller: Caller) -> pb.GetBlockResponse:
-        """Return one block."""
+        """Returns one block."""
         return pb.GetBlockResponse(block=self._block(request.height))
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     async def stream_blocks(
         self, request: pb.StreamBlocksRequest, caller: Caller
     ) -> AsyncIterator[bytes]:
-        """Return blocks in order; without an end, follow the chain."""
+        """Yields blocks in order. Without an end height, it follows the chain."""
         height = request.from_height
         last = request.to_height if request.HasField("to_height") else None
         while last is None or height <= last:
@@ -158,7 +158,7 @@ class LedgerService:
 
     @rpc(Audience.IDENTITIES, FIELDS)
     async def get_head(self, request: pb.GetHeadRequest) -> pb.GetHeadResponse:
-        """Return the newest executed block's header."""
+        """Returns the newest executed block's header."""
         await self.feed.reached(request.min_height)
         header, certificate = self.chain.header(self.feed.height), self.heads.certificate
         return pb.GetHeadResponse(
@@ -172,17 +172,17 @@ class LedgerService:
 
     @rpc(Audience.IDENTITIES, FIELDS)
     def list_evidence(self, _: pb.ListEvidenceRequest) -> pb.ListEvidenceResponse:
-        """Return what convicts witnesses of signing two histories."""
-        found = tuple(self.heads.keeper.suspicions.evidence.values())
+        """Returns the evidence against witnesses that signed two histories."""
+        evidence = tuple(self.heads.keeper.suspicions.evidence.values())
         with self.chain.snapshot() as state:
-            return _evidence_response(found, state)
+            return _evidence_response(evidence, state)
 
     @rpc(Audience.PER_CALLER, LISTS)
     async def prove(self, request: pb.ProveRequest, caller: Caller) -> bytes:
-        """Return what proves a claim."""
+        """Returns the proof of a claim."""
         if request.min_height:
             await self._certified(request.min_height)
-        # Nobody waits for members that have been silent for a while.
+        # Do not wait for certification if members have been silent for a while.
         is_old = self.heads.certification_waits
         if request.settled and not is_old:
             try:
@@ -208,7 +208,7 @@ class LedgerService:
 
     @rpc(Audience.IDENTITIES, FIELDS)
     async def get_read_height(self, _: pb.GetReadHeightRequest) -> pb.GetReadHeightResponse:
-        """Return the height from which a read sees everything acknowledged before."""
+        """Returns the height from which a read sees everything acknowledged before."""
         return pb.GetReadHeightResponse(height=await self.reads.height())
 
     def _signed(self, transaction_id: TransactionId, caller: Caller) -> bool:
@@ -226,15 +226,15 @@ class LedgerService:
     def _result(
         self, sequence: int, transaction_id: TransactionId, outcome: SubmissionStatus | LedgerError
     ) -> pb.SubmitResult:
-        """The outcome of one of several submissions."""
+        """Returns the result of one of several submissions."""
         if isinstance(outcome, LedgerError):
             return pb.SubmitResult(sequence=sequence, error=error_message(outcome))
         return pb.SubmitResult(sequence=sequence, status=self._status(transaction_id, outcome))
 
     def _status(
-        self, transaction_id: TransactionId, standing: SubmissionStatus | None
+        self, transaction_id: TransactionId, status: SubmissionStatus | None
     ) -> pb.TransactionStatus:
-        return status_message(transaction_id, standing, self.feed.certified_height)
+        return status_message(transaction_id, status, self.feed.certified_height)
 
 
 def _check_batch(transactions: Sequence[bytes]) -> None:
@@ -242,14 +242,14 @@ def _check_batch(transactions: Sequence[bytes]) -> None:
         raise LedgerError(Code.BAD_REQUEST, f"at most {MAX_BATCH} transactions in a message")
 
 
-def _evidence_response(found: Iterable[Evidence], state: SortedState) -> pb.ListEvidenceResponse:
-    """Return one piece for each convicted key; what was executed stands for what was found here.
+def _evidence_response(local: Iterable[Evidence], state: SortedState) -> pb.ListEvidenceResponse:
+    """Returns one piece of evidence for each convicted key, preferring the one on the ledger.
 
     Args:
-        found: What this node found, or was shown, and checked.
+        local: The evidence that this node found or received, and checked.
         state: The newest state.
     """
-    listed = {each.public_key: _evidence_message(each, each.encode()) for each in found}
+    listed = {each.public_key: _evidence_message(each, each.encode()) for each in local}
     for conviction in convictions(state):
         evidence = decode_evidence(conviction.content)
         message = _evidence_message(evidence, conviction.content)

@@ -1,4 +1,4 @@
-"""OperatorService: how this node is, and how it is taken out of service."""
+"""OperatorService: the node's status, and taking the node out of service."""
 
 import time
 from collections.abc import AsyncIterator
@@ -34,7 +34,7 @@ _ROLES: Final = {
 
 @dataclass(slots=True, kw_only=True)
 class OperatorService:
-    """The implementation; every method serves the rpc of its name."""
+    """The handlers of OperatorService."""
 
     DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["OperatorService"]
 
@@ -50,7 +50,7 @@ class OperatorService:
 
     @rpc(Audience.STAFF, FIELDS)
     async def get_status(self, _: pb.GetStatusRequest) -> pb.GetStatusResponse:
-        """Return the node's state."""
+        """Returns the node's state."""
         core = self.replica.core
         header = self.resources.stores.chain.header(self.feed.height)
         response = pb.GetStatusResponse(
@@ -84,7 +84,7 @@ class OperatorService:
     async def transfer_leadership(
         self, request: pb.TransferLeadershipRequest
     ) -> pb.TransferLeadershipResponse:
-        """Hand leadership over, or call for another leader."""
+        """Hands leadership over, or calls for another leader."""
         if request.call:
             self.monitors.leader.call()
         else:
@@ -97,7 +97,7 @@ class OperatorService:
 
     @rpc(Audience.OWN_OPERATORS, FIELDS)
     async def drain(self, request: pb.DrainRequest) -> pb.DrainResponse:
-        """Take no more writes, or take them again."""
+        """Stops accepting writes, or accepts them again."""
         if request.undo:
             self.monitors.duties.undo()
         else:
@@ -106,7 +106,7 @@ class OperatorService:
 
     @rpc(Audience.OWN_OPERATORS, FIELDS)
     async def shut_out(self, request: pb.ShutOutRequest) -> pb.ShutOutResponse:
-        """Shut a member out, or hear it again."""
+        """Shuts a member out, or undoes that."""
         if request.undo:
             await self.monitors.shutting_out.undo(request.member)
         else:
@@ -118,7 +118,7 @@ class OperatorService:
 
     @rpc(Audience.OWN_OPERATORS, FIELDS)
     def backup(self, request: pb.BackupRequest) -> AsyncIterator[pb.BackupResponse]:
-        """Send the chain in parts."""
+        """Sends the chain in parts."""
         return self.backups.parts(request)
 
     def _add_heads(self, response: pb.GetStatusResponse) -> None:
@@ -126,7 +126,7 @@ class OperatorService:
         response.evidence_count = len(keeper.suspicions.evidence)
         if certificate is not None:
             response.certified_height = certificate.checkpoint.height
-            response.certified_at_s = min(made.timestamp_s for made in certificate.cosignatures)
+            response.certified_at_s = min(each.timestamp_s for each in certificate.cosignatures)
         if keeper.signing.signed is not None:
             response.signed_height = keeper.signing.signed.height
 
@@ -177,25 +177,25 @@ class OperatorService:
         warnings += clock_warnings(clock).values()
         warnings += block_time_warnings(clock, block_time_us, consortium.limits.max_clock_lead_us)
         warnings += self.monitors.shutting_out.warnings()
-        warnings += self._unfollowed()
+        warnings += self._voter_warnings()
         warnings += self.connections.warnings()
         if self.resources.records.insecure:
             warnings.append("Nothing is encrypted: transport.insecure is set in node.toml.")
         elif own := self.resources.records.own:
-            warnings += [said for said in [validity.warning(own, clock.now_us())] if said]
+            warnings += [text for text in [validity.warning(own, clock.now_us())] if text]
         warnings.extend(heads_warnings.warnings(self.heads, consortium))
         return warnings + [
             warning for peer in self.replica.transport.peers.values() for warning in peer.warnings
         ]
 
-    def _unfollowed(self) -> list[str]:
-        """Say when those who order are not those whom the ledger names."""
+    def _voter_warnings(self) -> list[str]:
+        """Returns warnings if Raft's voters differ from the nodes that the ledger names."""
         agreed = agreed_nodes(load_consortium(self.resources.stores.chain))
         ordering = set(self.replica.core.configuration.voters)
         missing, left = sorted(agreed - ordering), sorted(ordering - agreed)
-        said = []
+        warnings = []
         if missing:
-            said.append(f"On the ledger, but without a vote in ordering: {', '.join(missing)}.")
+            warnings.append(f"On the ledger, but without a vote in ordering: {', '.join(missing)}.")
         if left:
-            said.append(f"Not on the ledger any more, but still ordering: {', '.join(left)}.")
-        return said
+            warnings.append(f"Not on the ledger any more, but still ordering: {', '.join(left)}.")
+        return warnings

@@ -1,7 +1,7 @@
-"""Collects what becomes of the transactions of one call.
+"""Collects the outcomes of the transactions of one call.
 
-A call may carry one transaction or a stream without end; here they all look the same: a sequence
-number each, an outcome each, in the order in which the outcomes are known.
+A call may carry one transaction or an endless stream. Both are handled alike: each transaction has
+a sequence number and an outcome, and outcomes are delivered in the order they become known.
 """
 
 import asyncio
@@ -23,10 +23,10 @@ from twinledger.storage.chain.records import Location
 from twinledger.v1 import ledger_service_pb2 as pb
 
 Settle = Callable[[Sequence[Location]], Awaitable[Sequence[Settled]]]
-"""Reads what became of transactions from their blocks."""
+"""Reads the outcomes of transactions from their blocks."""
 
-Known = tuple[int, TransactionId, SubmissionStatus | LedgerError]
-"""Sequence number, id (empty when the bytes did not parse), and what is known."""
+Result = tuple[int, TransactionId, SubmissionStatus | LedgerError]
+"""A sequence number, the transaction's id (empty if the bytes did not parse), and its status."""
 
 
 class Outcomes:
@@ -38,22 +38,22 @@ class Outcomes:
         self._caller = caller
         self._subscribed: dict[int, tuple[TransactionId, Callable[[Outcome], None]]] = {}
         self._certifying: dict[int, tuple[int, Callable[[], None]]] = {}
-        self._known: list[Known] = []
+        self._results: list[Result] = []
         self._changed = asyncio.Event()
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        for transaction_id, told in self._subscribed.values():
-            self._feed.unsubscribe(transaction_id, told)
+        for transaction_id, notify in self._subscribed.values():
+            self._feed.unsubscribe(transaction_id, notify)
         for height, certified in self._certifying.values():
             self._feed.forget_certified(height, certified)
 
     async def submit(
         self, submission: Submission, raws: Sequence[bytes], first: int, wait_for: int
     ) -> None:
-        """Submit transactions whose sequence numbers begin at `first`."""
+        """Submits transactions whose sequence numbers begin at `first`."""
         with submission.preparing(raws, self._caller):
             for begin in range(0, len(raws), PIECE):
                 await self._submit_some(
@@ -64,91 +64,91 @@ class Outcomes:
     async def _submit_some(
         self, submission: Submission, raws: Sequence[bytes], first: int, wait_for: int
     ) -> None:
-        placed = list[tuple[int, TransactionId, Location]]()
-        standings = await submission.submit(raws, self._caller)
-        for sequence, (transaction_id, standing) in enumerate(standings, first):
-            if isinstance(standing, Location):
-                placed.append((sequence, transaction_id, standing))
-            elif isinstance(standing, Waiting) and wait_for != pb.WAIT_FOR_NONE:
+        in_blocks = list[tuple[int, TransactionId, Location]]()
+        statuses = await submission.submit(raws, self._caller)
+        for sequence, (transaction_id, status) in enumerate(statuses, first):
+            if isinstance(status, Location):
+                in_blocks.append((sequence, transaction_id, status))
+            elif isinstance(status, Waiting) and wait_for != pb.WAIT_FOR_NONE:
                 self._subscribe(sequence, transaction_id, wait_for)
             else:
-                self._take((sequence, transaction_id, standing), wait_for)
-        if placed:
+                self._deliver((sequence, transaction_id, status), wait_for)
+        if in_blocks:
             try:
-                found = await self._settle([location for _, _, location in placed])
+                outcomes = await self._settle([location for _, _, location in in_blocks])
             except LedgerError as error:
-                # A block holds them: nobody may take this for their refusal.
+                # They are in a block, so this must not look like their refusal.
                 raise LedgerError(Code.OUTCOME_UNKNOWN, str(error), error.retry_after_us) from error
-            for (sequence, transaction_id, _), settled in zip(placed, found, strict=True):
-                self._take((sequence, transaction_id, settled), wait_for)
+            for (sequence, transaction_id, _), settled in zip(in_blocks, outcomes, strict=True):
+                self._deliver((sequence, transaction_id, settled), wait_for)
         self._changed.set()
 
     def refuse(self, first: int, count: int, error: LedgerError) -> None:
-        """Note that transactions were refused before anything was read of them."""
+        """Records that transactions were refused without being parsed."""
         unread = TransactionId(b"")
-        self._known += [(sequence, unread, error) for sequence in range(first, first + count)]
+        self._results += [(sequence, unread, error) for sequence in range(first, first + count)]
         self._changed.set()
 
-    async def next(self) -> Known:
-        """Return one more outcome when it is known."""
-        while not self._known:
+    async def next(self) -> Result:
+        """Waits for the next outcome and returns it."""
+        while not self._results:
             self._changed.clear()
             await self._changed.wait()
-        return self._known.pop(0)
+        return self._results.pop(0)
 
-    async def batch(self, reader: "asyncio.Task[None]") -> list[Known] | None:
-        """Return one to PIECE outcomes that are known; None when there are no more.
+    async def batch(self, reader: "asyncio.Task[None]") -> list[Result] | None:
+        """Returns between one and PIECE outcomes, or None when there will be no more.
 
-        More can come while the reader runs or a transaction waits.
+        More can come while `reader` runs or a transaction is pending.
         """
-        while not self._known:
+        while not self._results:
             if reader.done() and (not self._waiting or reader.exception()):
                 return None
             self._changed.clear()
             await self._changed.wait()
-        known, self._known = self._known[:PIECE], self._known[PIECE:]
+        known, self._results = self._results[:PIECE], self._results[PIECE:]
         self._changed.set()
         return known
 
     async def room(self, most: int) -> None:
-        """Return when fewer than `most` transactions wait or are untold."""
-        while self._waiting + len(self._known) >= most:
+        """Waits until fewer than `most` transactions are pending or have undelivered outcomes."""
+        while self._waiting + len(self._results) >= most:
             self._changed.clear()
             await self._changed.wait()
 
     def wake(self, _: object) -> None:
-        """Look again: whatever brings transactions has ended."""
+        """Wakes the waiters, because the task that reads transactions has ended."""
         self._changed.set()
 
     @property
     def _waiting(self) -> int:
         return len(self._subscribed) + len(self._certifying)
 
-    def _take(self, known: Known, wait_for: int) -> None:
-        """An outcome is known; whoever wants it certified waits on."""
-        sequence, _, outcome = known
+    def _deliver(self, result: Result, wait_for: int) -> None:
+        """Delivers an outcome, after its certification if the caller asked for that."""
+        sequence, _, outcome = result
         certified = self._feed.certified_height
         if (
             wait_for != pb.WAIT_FOR_CERTIFIED
             or not isinstance(outcome, Settled)
             or outcome.height <= certified
         ):
-            self._known.append(known)
+            self._results.append(result)
             return
 
-        def told() -> None:
+        def notify() -> None:
             del self._certifying[sequence]
-            self._known.append(known)
+            self._results.append(result)
             self._changed.set()
 
-        self._certifying[sequence] = outcome.height, told
-        self._feed.when_certified(outcome.height, told)
+        self._certifying[sequence] = outcome.height, notify
+        self._feed.when_certified(outcome.height, notify)
 
     def _subscribe(self, sequence: int, transaction_id: TransactionId, wait_for: int) -> None:
-        def told(outcome: Outcome) -> None:
+        def notify(outcome: Outcome) -> None:
             del self._subscribed[sequence]
-            self._take((sequence, transaction_id, outcome), wait_for)
+            self._deliver((sequence, transaction_id, outcome), wait_for)
             self._changed.set()
 
-        self._subscribed[sequence] = (transaction_id, told)
-        self._feed.subscribe(transaction_id, told)
+        self._subscribed[sequence] = (transaction_id, notify)
+        self._feed.subscribe(transaction_id, notify)

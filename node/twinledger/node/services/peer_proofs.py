@@ -1,4 +1,4 @@
-"""What a node answers other nodes that must find out where two histories part."""
+"""The proofs that a node serves to peers, for example to find where two histories diverge."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -21,16 +21,17 @@ from twinledger.v1 import peer_service_pb2 as pb
 
 @dataclass(frozen=True, slots=True)
 class PeerProofs:
-    """Every answer is of one height, and bounded."""
+    """The proofs for peers. Every answer is bounded, and is read at one height."""
 
     chain: ChainStore
     book: HeadBook
 
     def certificates(self, after_size: int) -> pb.GetCertificatesResponse:
-        """Return those of changes of the witnesses above a size.
+        """Returns the certificates of the witness changes above a size.
 
-        When there are none: the newest certificate, and the recovery that opened its epoch. Whoever
-        has missed many changes asks again and again, and a recovery may be a mebibyte.
+        Only if there are none, it returns the newest certificate and the recovery that opened its
+        epoch. A node that has missed many changes asks repeatedly, and a recovery may be a
+        mebibyte.
         """
         changes = [raw for _, raw in islice(self.book.changes(after_size), CERTIFICATES_MAX)]
         if changes:
@@ -42,7 +43,7 @@ class PeerProofs:
         )
 
     def consistency(self, first: int, second: int) -> pb.GetConsistencyResponse:
-        """Prove that the head of the second size extends that of the first.
+        """Proves that the head of the second size extends that of the first.
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED, BAD_REQUEST.
@@ -57,7 +58,7 @@ class PeerProofs:
             )
 
     def executed(self, height: int, size: int) -> pb.GetExecutedResponse:
-        """Return a block with its place under the head of a size.
+        """Returns a block with its inclusion proof under the head of a size.
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED, BAD_REQUEST, BLOCK_NOT_FOUND.
@@ -68,7 +69,7 @@ class PeerProofs:
         return pb.GetExecutedResponse(block=block, path=encode_path(path))
 
     def state(self, height: int, keys: Iterable[bytes]) -> pb.GetStateResponse:
-        """Return what keys of the state tree had after a height; of twins, all their leaves too.
+        """Returns the values of state keys after a height; for twins, all their leaves too.
 
         Raises:
             LedgerError: HEIGHT_NOT_REACHED, PRUNED, BAD_REQUEST.

@@ -1,13 +1,13 @@
-"""PeerService: what other nodes send here.
+"""PeerService: the calls of other nodes.
 
-A stream begins with a hello. From then on every message must come from the node of the hello, on
-this chain: a stream that says otherwise is closed with PEER_MISMATCH and nothing of it is stepped.
-The node of the hello must show a certificate of its record, at the hello and at every message; when
-its record changes so that it does not any more, its streams are closed at once.
+A stream begins with a hello. Every later message must come from the node of that hello, on this
+chain. Otherwise the stream is closed with PEER_MISMATCH, and the message does not reach Raft. The
+node must present a certificate of its record, which is checked at the hello and at every message.
+If a change of its record invalidates the certificate, its streams are closed at once.
 
-Whatever a node sends costs that node its call or stream at most. Each has one stream, two snapshots
-being sent to it, and its share of this node's time (`shares`). Who breaks the protocol is named in
-the log and in this node's status.
+Whatever a peer sends, the worst result is that its own call or stream ends. Each peer may have one
+stream, two snapshot downloads, and its share of this node's CPU time (`calls.shares`). A peer that
+breaks the protocol is named in the log and in this node's status.
 """
 
 import asyncio
@@ -58,39 +58,39 @@ ENTRIES: Final = consensus_wire.ENTRY_BYTES_MAX + FRAME_BYTES
 """The size of a request with the largest possible log entry, or many."""
 
 FETCHES_MAX: Final = 2
-"""Snapshots being sent to one node, which may not have noticed yet that one broke off."""
+"""The concurrent snapshot downloads of one peer, which may not have noticed that one broke off."""
 GREETING_S: Final = 5.0
 """How long a stream may be open without a greeting."""
 
-# What work costs, in seconds of processor time.
+# The prices of work, in seconds of CPU time.
 _GREETING_COST_S: Final = 0.05
 """The first greeting after a start is written to the disk, and everything waits for that."""
 _MESSAGE_COST_S: Final = 20e-6
-_SELDOM_COST_S: Final = 500e-6
-"""Of a message that has this node ask all others, or check or make a signature."""
-_SELDOM_WAITS_S: Final = 0.5
-"""How long a read may wait for its turn. Who asks has one under way."""
+_EXPENSIVE_COST_S: Final = 500e-6
+"""The price of a message that makes this node ask all others, or check or make a signature."""
+_READ_DELAY_MAX_S: Final = 0.5
+"""How long a read request may be delayed. A peer has only one under way at a time."""
 _HEAD_COST_S: Final = 10e-6
 _TAKEN_COST_S: Final = 20e-6
 _REFUSED_COST_S: Final = 100e-6
-"""Of a transaction that a follower should have refused itself, at least."""
+"""The least price of a transaction that the follower should have refused itself."""
 _REFUSED_CALL_COST_S: Final = 350e-6
 _REFUSED_BYTE_COST_S: Final = 0.3e-6
-"""One of 256 KiB takes a tenth of a second to read."""
+"""A transaction of 256 KiB takes a tenth of a second to parse."""
 
 _READ_COST_S: Final = 0.01
-"""Until the thread that reads knows."""
+"""The advance charged for a read, until its real cost is known."""
 _READ_MAX_S: Final = 2.0
-"""Nobody who asks for more is still there: nodes wait for 5 s."""
+"""The most CPU time for one read. A longer one is useless, because peers wait for only 5 s."""
 
-_OFTEN: Final = (Append, AppendAccepted, Heartbeat, HeartbeatResponse, ReadResponse)
-"""Consensus messages of which there are many, and that have nobody do much."""
+_CHEAP: Final = (Append, AppendAccepted, Heartbeat, HeartbeatResponse, ReadResponse)
+"""The consensus messages that are frequent and cheap."""
 
 _FAULTS: Final = frozenset({Code.MALFORMED, Code.TOO_LARGE, Code.PEER_MISMATCH})
-"""No node that runs this program causes them."""
+"""The errors that no node running this program causes."""
 
 _MAX_INLINE_BYTES: Final = 64 << 10
-"""Less is read sooner than a thread begins."""
+"""A message up to this size is decoded faster than it is handed to a thread."""
 
 Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
@@ -100,22 +100,22 @@ logger = logging.getLogger(__name__)
 
 @dataclass(slots=True, eq=False)
 class _Stream(Closable):
-    """An open stream, which is closed while nothing comes over it."""
+    """An open stream, which can be closed while it waits for a message."""
 
     certificate: bytes | None
     sender: NodeId | None = None
 
     @property
     def outlived_its_certificate(self) -> bool:
-        """Whether it was closed here although its node is there and will dial anew."""
+        """Whether it was closed for an outdated certificate, so that its node will dial again."""
         return self.closed_by is not None and self.closed_by.code is Code.PEER_CERTIFICATE
 
 
 @dataclass(slots=True, kw_only=True)
 class PeerService:
-    """The implementation; every method serves the rpc of its name, for whoever shows a certificate.
+    """The handlers of PeerService.
 
-    The certificate is None only where nothing is encrypted.
+    Each takes the caller's certificate, which is None only if nothing is encrypted.
     """
 
     DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["PeerService"]
@@ -126,16 +126,16 @@ class PeerService:
     heads: Heads
     proofs: PeerProofs
     called: Callable[[NodeId, pb.LeadershipCall], None]
-    """Told of a node's call for another leader."""
+    """Called with a peer's call for another leader."""
     thread: Executor
-    """Reads large messages, which hold up nothing else then."""
+    """Decodes large messages, so that they do not block the event loop."""
     readers: Readers
     greeting_s: float = GREETING_S
     stream_shares: Shares = field(default_factory=Shares)
     question_shares: Shares = field(default_factory=Shares)
-    """Greetings, and consensus messages that have this node do much."""
+    """The shares for greetings and expensive consensus messages."""
     call_shares: Shares = field(default_factory=Shares)
-    """Apart from the others: whatever a node's clients have it bring, consensus goes on."""
+    """The shares for calls. They are separate, so a peer's clients cannot stall consensus."""
     refusal_shares: Shares = field(default_factory=Shares)
     _streams: "set[_Stream]" = field(default_factory=set)
     _fetches: defaultdict[NodeId, Gate] = field(
@@ -148,17 +148,17 @@ class PeerService:
     _forwarding: defaultdict[NodeId, asyncio.Lock] = field(
         default_factory=lambda: defaultdict(asyncio.Lock)
     )
-    """Calls of one node come in turn: what is large is not overtaken by what came after it."""
+    """Serializes each peer's forwarding calls, so that a small one cannot overtake a large one."""
 
     def __post_init__(self) -> None:
-        """Close streams as soon as their nodes may not have them any more."""
+        """Arranges that a stream is closed as soon as its node loses the right to it."""
         self.resources.records.listen(self._close_revoked)
 
     @rpc(Audience.NODES, ENTRIES)
     async def exchange(
         self, requests: AsyncIterator[pb.ExchangeRequest], certificate: bytes | None
     ) -> AsyncIterator[pb.ExchangeResponse]:
-        """Take consensus messages from one node."""
+        """Receives the consensus messages of one peer."""
         stream = _Stream(certificate)
         with self._open(stream):
             greeting = await self._first(requests)
@@ -192,9 +192,9 @@ class PeerService:
 
     async def _turn(self, shares: Shares, node: NodeId, work_s: float) -> None:
         if await shares.turn(node, work_s):
-            self._note_greed(node)
+            self._note_excess(node)
 
-    def _note_greed(self, node: NodeId) -> None:
+    def _note_excess(self, node: NodeId) -> None:
         if node in self.replica.transport.peers:
             self.replica.transport.peers[node].note_fault("it wants more than its share")
 
@@ -202,7 +202,7 @@ class PeerService:
     async def forward_transactions(
         self, request: pb.ForwardTransactionsRequest, certificate: bytes | None
     ) -> pb.ForwardTransactionsResponse:
-        """Take charge of transactions that a follower's clients submitted."""
+        """Accepts transactions that a follower's clients submitted."""
         follower = self._recognize(request.hello, certificate)
         most = [max(_REFUSED_COST_S, _REFUSED_BYTE_COST_S * len(r)) for r in request.transactions]
         async with self._forwarding[follower]:
@@ -210,7 +210,7 @@ class PeerService:
             refusals = await self.submission.take_forwarded(request.transactions, follower)
         costs = [_TAKEN_COST_S] * len(most)
         for position, error in refusals:
-            # No follower can know that there is no room.
+            # A follower cannot know that the pool is full.
             full = error.code is Code.POOL_FULL
             costs[position] = _REFUSED_COST_S if full else most[position]
         self.call_shares.take(follower, sum(costs) - sum(most))
@@ -225,7 +225,7 @@ class PeerService:
     async def fetch_snapshot(
         self, request: pb.FetchSnapshotRequest, certificate: bytes | None
     ) -> AsyncIterator[pb.FetchSnapshotResponse]:
-        """Send a snapshot, one chunk in memory at a time."""
+        """Sends a snapshot, with one chunk in memory at a time."""
         with self._fetches[self._recognize(request.hello, certificate)]:
             # In threads: a manifest may have megabytes.
             files = await asyncio.to_thread(
@@ -234,7 +234,7 @@ class PeerService:
             manifest = await asyncio.to_thread(lambda: files.manifest_bytes)
             yield pb.FetchSnapshotResponse(manifest=manifest)
             for number in range(request.first_chunk, len(files.manifest.chunks)):
-                # Who asks may have been removed or shut out since.
+                # The peer may have been removed or shut out since.
                 self._recognize(request.hello, certificate)
                 chunk = await asyncio.to_thread(files.served_chunk, number)
                 yield pb.FetchSnapshotResponse(chunk=chunk)
@@ -243,7 +243,7 @@ class PeerService:
     async def get_certificates(
         self, request: pb.GetCertificatesRequest, certificate: bytes | None
     ) -> bytes:
-        """Return the certificates that another node has missed."""
+        """Returns the certificates that another node has missed."""
         node = self._recognize(request.hello, certificate)
         return await self._read_for(node, self.proofs.certificates, request.after_size)
 
@@ -251,7 +251,7 @@ class PeerService:
     async def get_consistency(
         self, request: pb.GetConsistencyRequest, certificate: bytes | None
     ) -> bytes:
-        """Prove how two heads hang together."""
+        """Returns the consistency proof between two heads."""
         node, first = self._recognize(request.hello, certificate), request.first_size
         return await self._read_for(node, self.proofs.consistency, first, request.second_size)
 
@@ -259,13 +259,13 @@ class PeerService:
     async def get_executed(
         self, request: pb.GetExecutedRequest, certificate: bytes | None
     ) -> bytes:
-        """Return a block, proven under a head."""
+        """Returns a block with its inclusion proof under a head."""
         node = self._recognize(request.hello, certificate)
         return await self._read_for(node, self.proofs.executed, request.height, request.size)
 
     @rpc(Audience.NODES, LISTS)
     async def get_state(self, request: pb.GetStateRequest, certificate: bytes | None) -> bytes:
-        """Return values of the state after a block, with their proofs."""
+        """Returns values of the state after a block, with their proofs."""
         node = self._recognize(request.hello, certificate)
         return await self._read_for(node, self.proofs.state, request.height, request.keys)
 
@@ -276,9 +276,10 @@ class PeerService:
         *args: Arguments.args,
         **kwargs: Arguments.kwargs,
     ) -> bytes:
-        """Return an answer as it travels, made in a thread when it is the node's turn.
+        """Returns a serialized answer, made in a thread when it is the peer's turn.
 
-        One after the other: what a read costs is known afterwards, and the next one waits for that.
+        A peer's reads run one at a time: the cost of a read is known only afterwards, and delays
+        the next.
         """
         async with self._reading[node]:
             await self._turn(self.call_shares, node, _READ_COST_S)
@@ -308,16 +309,16 @@ class PeerService:
             self.call_shares.take(node, took_s - _READ_COST_S)
 
     async def refused(self, error: LedgerError, certificate: bytes | None) -> None:
-        """Charge a node for a call that came to nothing, and name it if no node makes such calls.
+        """Charges a peer for a refused call, and notes a fault if no honest node makes such calls.
 
-        Else it could have refused whatever is refused at once, as often as it likes.
+        Otherwise a peer could send calls that are refused at once, as often as it likes.
         """
         peers = self.replica.transport.peers.values()
         callers = [p for p in peers if certificate in (p.dialling.certificates or ())]
         for peer in callers:
             if error.code in _FAULTS:
                 peer.note_fault(error.message)
-        # Who is shut out, or removed, is dialled by no certificate, and waits for itself alone.
+        # A shut-out or removed node matches no peer, and gets a share of its own.
         caller = callers[0].node_id if callers else NodeId(fingerprint(certificate or b""))
         await self._turn(self.refusal_shares, caller, _REFUSED_CALL_COST_S)
 
@@ -344,24 +345,24 @@ class PeerService:
                     stream.close(error)
 
     def _close_older(self, stream: "_Stream") -> None:
-        """Close the other streams of a node: it has left them, or wants more than one."""
+        """Closes a peer's other streams: it has abandoned them, or wants more than one."""
         for other in self._streams - {stream}:
             if other.sender == stream.sender:
                 other.close(LedgerError(Code.OVERLOADED, f"{stream.sender} has a newer stream"))
 
     async def _greet(self, hello: pb.PeerHello, certificate: bytes | None) -> NodeId:
-        """Let a node in that opens a stream, unless it shows less than it did before."""
+        """Admits a peer that opens a stream, unless it reports less progress than before."""
         node_id = self._recognize(hello, certificate)
         await self._turn(self.question_shares, node_id, _GREETING_COST_S)
-        self.resources.records.check(node_id, certificate)  # others may have removed it meanwhile
+        self.resources.records.check(node_id, certificate)  # it may have been removed meanwhile
         self.resources.check_greeting(node_id, hello)
         return node_id
 
     def _recognize(self, hello: pb.PeerHello, certificate: bytes | None) -> NodeId:
-        """Find out which node calls.
+        """Returns the calling node, after checking its chain, certificate and protocol version.
 
-        What a call beside the stream says of its log may be older than what has come over the
-        stream meanwhile, so it is not held against that: only streams carry votes.
+        It does not check the log position in the hello, which may be older than messages that came
+        over the stream meanwhile. That is safe, because only streams carry votes.
         """
         node_id = NodeId(hello.node_id)
         if hello.chain_id != self.resources.folder.chain_id:
@@ -374,7 +375,7 @@ class PeerService:
         return node_id
 
     def _check_record(self, hello: pb.PeerHello, certificate: bytes | None) -> None:
-        """Refuse who is in no record; one that was before a recovery is told so."""
+        """Refuses a node that has no record, with EPOCH_OVER if it is of an earlier epoch."""
         try:
             self.resources.records.check(NodeId(hello.node_id), certificate)
         except LedgerError as error:
@@ -385,9 +386,9 @@ class PeerService:
             raise
 
     def _ended(self, sender: NodeId | None) -> None:
-        """Tell the core of a node that was killed, whose connections end with it.
+        """Notifies the core that a peer's last stream has ended, as when the peer was killed.
 
-        Whoever dials anew may be greeted before its old stream is found to be broken.
+        A peer that dials again may be greeted before its old stream is found to be broken.
         """
         if sender is not None and all(stream.sender != sender for stream in self._streams):
             self.replica.disconnected(sender)
@@ -417,7 +418,7 @@ class PeerService:
         *args: Arguments.args,
         **kwargs: Arguments.kwargs,
     ) -> Result:
-        """Do work on so many bytes, in the thread when they are many."""
+        """Runs work on `size` bytes, in the thread if that is a lot."""
         if size <= _MAX_INLINE_BYTES:
             return work(*args, **kwargs)
         loop = asyncio.get_running_loop()
@@ -434,40 +435,40 @@ class PeerService:
             undecided = self.replica.undecided(message)
             size = sum(entry.size for entry in undecided)
             await self._run(size, self._prepare, undecided, self.resources.limits())
-        if isinstance(message, _OFTEN) or self._may_ask(sender, message):
+        if isinstance(message, _CHEAP) or self._may_handle_now(sender, message):
             self.replica.step(message)
 
-    def _may_ask(self, sender: NodeId, message: Message) -> bool:
-        """Return whether a node may have this one do so much now.
+    def _may_handle_now(self, sender: NodeId, message: Message) -> bool:
+        """Returns whether a peer's expensive message may be handled now.
 
-        What stands behind such a message on its stream never waits for it. A read comes later by
-        itself, and everything else is dropped: consensus bears that.
+        Later messages of the stream never wait for it. A read request is rescheduled, and any other
+        message is dropped, which consensus tolerates.
         """
         wait_s = self.question_shares.take(sender, 0)
-        if wait_s <= _SELDOM_WAITS_S:
-            self.question_shares.take(sender, _SELDOM_COST_S)
+        if wait_s <= _READ_DELAY_MAX_S:
+            self.question_shares.take(sender, _EXPENSIVE_COST_S)
             if not wait_s:
                 return True
             if isinstance(message, ReadRequest):
                 asyncio.get_running_loop().call_later(wait_s, self.replica.step, message)
                 return False
-        self._note_greed(sender)
+        self._note_excess(sender)
         return False
 
     def _prepare(self, undecided: Sequence[Entry], limits: Limits) -> None:
-        """Begin checking the signatures of what will be executed soon."""
+        """Starts checking the signatures of blocks that will be executed soon."""
         for entry in undecided:
             self.submission.preparation.start(self.replica.blocks.get(entry).within(limits))
 
 
 def _cost_s(request: pb.ExchangeRequest) -> float:
-    """Return about how long this node works on a message of a stream."""
+    """Returns the estimated CPU time for one message of a stream."""
     messages, heads = request.consensus.messages, request.cosignatures.cosignatures
     return _MESSAGE_COST_S * (1 + len(messages)) + _HEAD_COST_S * len(heads)
 
 
 def _decoded(batch: Sequence[pb.ConsensusMessage]) -> list[Message]:
-    """Return consensus messages; what hangs entries together is hashed here.
+    """Decodes consensus messages, which includes hashing the chain of their entries.
 
     Raises:
         LedgerError: MALFORMED.

@@ -1,4 +1,4 @@
-"""Makes the claims that callers ask for, as far as each may have them."""
+"""Builds the claims that callers request, as far as each caller may have them."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -21,116 +21,120 @@ MAX_ASKED: Final = 1_000
 
 @dataclass(frozen=True, slots=True)
 class PermittedClaims:
-    """Claims of one builder, for one caller."""
+    """The claims of one builder that one caller may have."""
 
     builder: Builder
     visibility: ProofVisibility
 
-    def claim(self, kind: str, asked: Any) -> Claim:
-        """Return the claim of a kind, named as the field of ProveRequest.
+    def claim(self, kind: str, request: Any) -> Claim:
+        """Returns the claim of a kind, which is named like its field in ProveRequest.
 
         Raises:
             LedgerError: as `Proving.prove` does.
         """
-        return _MAKERS[kind](self, asked)
+        return _MAKERS[kind](self, request)
 
     def head(self, _: pb.HeadClaim) -> Claim:
-        """The newest certified head."""
+        """Returns the claim of the newest certified head."""
         return self.builder.head_claim()
 
-    def twin(self, asked: pb.TwinClaim) -> Claim:
-        """A whole twin, or what may be read of it."""
-        twin_id = self._twin(asked.twin_id)
-        whole = self.builder.twin_claim(twin_id, _height(asked))
+    def twin(self, request: pb.TwinClaim) -> Claim:
+        """Returns the claim of a whole twin, or of its readable parts."""
+        twin_id = self._twin(request.twin_id)
+        whole = self.builder.twin_claim(twin_id, _height(request))
         keys = [leaf.key for leaf in whole.leaves]
         readable = self.visibility.readable_keys(twin_id, keys)
         if len(readable) == len(keys):
             return whole
-        if not asked.readable:
+        if not request.readable:
             raise _denied("a part of the twin is hidden from this identity; ask for parts of it")
-        return read_builder.parts_claim(self.builder, {twin_id: readable}, _height(asked))
+        return read_builder.parts_claim(self.builder, {twin_id: readable}, _height(request))
 
-    def property(self, asked: pb.PropertyClaim) -> Claim:
-        """One property or relationship, or that there is none."""
-        twin_id, key = self._twin(asked.twin_id), asked.key.encode()
+    def property(self, request: pb.PropertyClaim) -> Claim:
+        """Returns the claim of one property or relationship, or of its absence."""
+        twin_id, key = self._twin(request.twin_id), request.key.encode()
         if not self.visibility.reads(twin_id, key):
             raise _denied("it is hidden from this identity")
-        claim = self.builder.property_claim(twin_id, key, _height(asked))
+        claim = self.builder.property_claim(twin_id, key, _height(request))
         self.visibility.require_no_neighbour(claim)
         return claim
 
-    def absent(self, asked: pb.AbsentClaim) -> Claim:
-        """That there is no such twin. Who does not see every twin cannot be told that."""
-        twin_id = names.twin_id(asked.twin_id)
+    def absent(self, request: pb.AbsentClaim) -> Claim:
+        """Returns the claim that a twin does not exist. It is for callers who see every twin."""
+        twin_id = names.twin_id(request.twin_id)
         if not self.visibility.knows(twin_id):
             self.visibility.require_whole()
-        return self.builder.absent_claim(twin_id, _height(asked))
+        return self.builder.absent_claim(twin_id, _height(request))
 
-    def history(self, asked: pb.HistoryClaim) -> Claim:
-        """A passport, without the transactions that the caller may not see."""
-        twin_id = self._twin(asked.twin_id)
-        shows = self.visibility.shows_transaction
-        claim = history_claim(self.builder, twin_id, _height(asked), shows)
+    def history(self, request: pb.HistoryClaim) -> Claim:
+        """Returns a passport, without the transactions that the caller may not see."""
+        twin_id = self._twin(request.twin_id)
+        is_visible = self.visibility.shows_transaction
+        claim = history_claim(self.builder, twin_id, _height(request), is_visible)
         keys = [leaf.key for leaf in claim.leaves]
         if len(self.visibility.readable_keys(twin_id, keys)) < len(keys):
             raise _denied("a part of the twin is hidden from this identity")
         return claim
 
-    def silence(self, asked: pb.SilenceClaim) -> Claim:
-        """That a twin had no update."""
-        twin_id, until = self._twin(asked.twin_id), _height(asked, "to_height")
-        return self.builder.silence_claim(twin_id, asked.from_height, until)
+    def silence(self, request: pb.SilenceClaim) -> Claim:
+        """Returns the claim that a twin had no update."""
+        twin_id, until = self._twin(request.twin_id), _height(request, "to_height")
+        return self.builder.silence_claim(twin_id, request.from_height, until)
 
-    def transaction(self, asked: pb.TransactionClaim) -> Claim:
-        """What became of a transaction; one that the caller may not see is not there."""
-        if len(asked.transaction_id) != TRANSACTION_ID_BYTES:
+    def transaction(self, request: pb.TransactionClaim) -> Claim:
+        """Returns the claim of a transaction's outcome. A hidden one is reported as not found."""
+        if len(request.transaction_id) != TRANSACTION_ID_BYTES:
             detail = f"a transaction id has {TRANSACTION_ID_BYTES} bytes"
             raise LedgerError(Code.BAD_REQUEST, detail)
-        # A node that has not come to the caller's head yet cannot say that there is none.
+        # A node that has not reached the caller's head yet cannot say that it does not exist.
         self.builder.certified(None)
-        place = self.builder.chain.location(asked.transaction_id)
-        if place is None:
-            raise _not_found(asked.transaction_id)
-        raw = self.builder.chain.transactions(place.height)[place.transaction_index]
-        sees = self.visibility.shows_transaction(place.height, place.transaction_index)
+        location = self.builder.chain.location(request.transaction_id)
+        if location is None:
+            raise _not_found(request.transaction_id)
+        raw = self.builder.chain.transactions(location.height)[location.transaction_index]
+        sees = self.visibility.shows_transaction(location.height, location.transaction_index)
         if not (sees or self.visibility.signed(raw)):
-            raise _not_found(asked.transaction_id)
-        return transaction_claim(self.builder, asked.transaction_id)
+            raise _not_found(request.transaction_id)
+        return transaction_claim(self.builder, request.transaction_id)
 
-    def block(self, asked: pb.BlockClaim) -> Claim:
-        """A whole block."""
+    def block(self, request: pb.BlockClaim) -> Claim:
+        """Returns the claim of a whole block."""
         self.visibility.require_whole()
-        return read_builder.block_claim(self.builder, asked.height)
+        return read_builder.block_claim(self.builder, request.height)
 
-    def state(self, asked: pb.StateClaim) -> Claim:
-        """Values of the state."""
-        for key in _bounded(asked.keys):
+    def state(self, request: pb.StateClaim) -> Claim:
+        """Returns the claim of values of the state."""
+        for key in _bounded(request.keys):
             self.visibility.require_state(key)
-        claim = read_builder.state_claim(self.builder, asked.keys, _height(asked))
+        claim = read_builder.state_claim(self.builder, request.keys, _height(request))
         self.visibility.require_no_neighbour(claim)
         return claim
 
-    def parts(self, asked: pb.PartsClaim) -> Claim:
-        """Parts of twins; what the caller may not read is left out, as what is not there is."""
-        _bounded([key for part in asked.twins for key in (part.twin_id, *part.keys)])
+    def parts(self, request: pb.PartsClaim) -> Claim:
+        """Returns the claim of parts of twins. Hidden parts are left out, like missing ones."""
+        _bounded([key for part in request.twins for key in (part.twin_id, *part.keys)])
         wanted: dict[TwinId, list[bytes]] = {}
-        for part in asked.twins:
+        for part in request.twins:
             twin_id = names.twin_id(part.twin_id)
             if self.visibility.knows(twin_id):
                 keys = self.visibility.readable_keys(twin_id, [key.encode() for key in part.keys])
                 wanted.setdefault(twin_id, []).extend(keys)
-        return read_builder.parts_claim(self.builder, wanted, _height(asked))
+        return read_builder.parts_claim(self.builder, wanted, _height(request))
 
-    def updates(self, asked: pb.UpdatesClaim) -> Claim:
-        """The transactions of a twin's updates that the caller may see."""
-        twin_id, size = self._twin(asked.twin_id), page_size(asked.page_size)
-        shows = self.visibility.shows_transaction
-        return read_builder.updates_claim(self.builder, twin_id, asked.after_version, size, shows)
+    def updates(self, request: pb.UpdatesClaim) -> Claim:
+        """Returns the claim of those transactions of a twin's updates that the caller may see."""
+        twin_id, size = self._twin(request.twin_id), page_size(request.page_size)
+        is_visible = self.visibility.shows_transaction
+        return read_builder.updates_claim(
+            self.builder, twin_id, request.after_version, size, is_visible
+        )
 
-    def block_transactions(self, asked: pb.BlockTransactionsClaim) -> Claim:
-        """Some transactions of a block that the caller may see."""
-        indexes, shows = _bounded(asked.indexes), self.visibility.shows_transaction
-        return read_builder.block_transactions_claim(self.builder, asked.height, indexes, shows)
+    def block_transactions(self, request: pb.BlockTransactionsClaim) -> Claim:
+        """Returns the claim of some transactions of a block that the caller may see."""
+        indexes, is_visible = _bounded(request.indexes), self.visibility.shows_transaction
+        return read_builder.block_transactions_claim(
+            self.builder, request.height, indexes, is_visible
+        )
 
     def _twin(self, text: str) -> TwinId:
         twin_id = names.twin_id(text)
@@ -158,10 +162,10 @@ def _height(claim: Any, name: str = "height") -> int | None:
     return getattr(claim, name) if claim.HasField(name) else None
 
 
-def _bounded(asked: Sequence[Any]) -> Sequence[Any]:
-    if len(asked) > MAX_ASKED:
+def _bounded(request: Sequence[Any]) -> Sequence[Any]:
+    if len(request) > MAX_ASKED:
         raise LedgerError(Code.BAD_REQUEST, f"at most {MAX_ASKED} at once")
-    return asked
+    return request
 
 
 def _denied(detail: str) -> LedgerError:

@@ -1,8 +1,8 @@
-"""What a caller may have proven: no more than the plain reads would show it.
+"""Decides what may be proven to a caller: no more than plain reads would disclose to it.
 
-A proof shows more than its subject: the whole transaction around an update, the key beside an
-absent one. So some things that a caller may read are not proven to it; nothing is proven to it that
-it may not read.
+A proof discloses more than its subject: the whole transaction around an update, or the key next to
+an absent one. So some things that a caller may read are not proven to it. Nothing that it may not
+read is ever proven to it.
 """
 
 from collections.abc import Iterable, Sequence
@@ -28,24 +28,24 @@ class ProofVisibility:
     _blocks: dict[int, dict[int, bool]] = field(default_factory=dict)
 
     def require_twin(self, twin_id: TwinId) -> None:
-        """Refuse a twin that is hidden or not there, alike, with TWIN_NOT_FOUND."""
+        """Raises TWIN_NOT_FOUND for a hidden twin and a missing one alike."""
         self.visibility.load(twin_id)
 
     def knows(self, twin_id: TwinId) -> bool:
-        """Whether a twin is there, and shows itself to the caller."""
+        """Returns whether a twin exists and is visible to the caller."""
         return self.visibility.knows(twin_id)
 
     def readable_keys(self, twin_id: TwinId, keys: Iterable[bytes]) -> list[bytes]:
-        """Return those keys of a twin's tree that the caller may read."""
+        """Returns those keys of a twin's tree that the caller may read."""
         return [key for key in keys if self.reads(twin_id, key)]
 
     def reads(self, twin_id: TwinId, key: bytes) -> bool:
-        """Whether the caller may read a key of a twin's tree; BAD_REQUEST for an unknown kind."""
+        """Returns whether the caller may read a key of a twin's tree; BAD_REQUEST if of no kind."""
         kind = twin_leaf_kind(key, Code.BAD_REQUEST)
         return self.visibility.reads_kind(kind, twin_id, key.decode("ascii", "replace"))
 
     def require_whole(self) -> None:
-        """Refuse a caller from whom something is hidden, with ACCESS_DENIED."""
+        """Raises ACCESS_DENIED unless the caller may read everything."""
         if not self.visibility.whole:
             raise _denied("it is for admins and auditors")
 
@@ -65,7 +65,7 @@ class ProofVisibility:
             raise _denied("a value that is not shown to this identity")
 
     def require_no_neighbour(self, claim: StateClaim | PropertyClaim) -> None:
-        """Refuse proofs of absence that would show another key to who may not read everything."""
+        """Refuses a proof of absence that discloses another key, unless the caller may read all."""
         if self.visibility.whole:
             return
         for raw in _absences(claim):
@@ -73,7 +73,7 @@ class ProofVisibility:
                 raise _denied("the proof that it is not there would show something else")
 
     def shows_transaction(self, height: int, index: int) -> bool:
-        """Whether the caller may see a transaction of twins as it was signed: it reads all of it.
+        """Returns whether the caller may read all of a transaction of twins, as it was signed.
 
         Raises:
             LedgerError: PRUNED when its body is not kept any more.
@@ -85,7 +85,7 @@ class ProofVisibility:
         return self._blocks[height].get(index, False)
 
     def _judge_block(self, height: int) -> dict[int, bool]:
-        """Of each transaction that updated twins: whether the caller may see it."""
+        """Returns, for each transaction that updated twins, whether the caller may see it."""
         judged: dict[int, bool] = {}
         for update in updates_of(self.visibility.state.block(height)):
             index = update.origin.cursor.index
@@ -98,7 +98,7 @@ class ProofVisibility:
         return self.knows(TwinId(update.twin_id)) and self.visibility.update(update) == update
 
     def signed(self, transaction: bytes) -> bool:
-        """Whether the caller itself is an author of a transaction, and so knows all of it."""
+        """Returns whether the caller is an author of a transaction, and so knows all of it."""
         return self.visibility.whole or self.visibility.reader.identity in _authors(transaction)
 
 

@@ -1,4 +1,4 @@
-"""Proves claims from this node's stores: what `LedgerService.Prove` answers."""
+"""Proves claims from this node's stores, for `LedgerService.Prove`."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -27,58 +27,58 @@ class ProvenSnapshot:
     """A snapshot of the chain as proofs read it. Implements proofs.builder.ProvenChain."""
 
     def __init__(self, reader: ChainReader) -> None:
-        """`reader` is held fast at one height."""
+        """Wraps `reader`, which stays at one height."""
         self._reader = reader
         self._proofs = ChainProofs(reader)
 
     @property
     def size(self) -> int:
-        """How many blocks it has."""
+        """The number of blocks."""
         return self._proofs.size
 
     def header_bytes(self, height: int) -> bytes:
-        """Return a block's header."""
+        """Returns a block's header."""
         return self._reader.header_bytes(height)
 
     def inclusion(self, height: int, size: int) -> tuple[bytes, ...]:
-        """Return the inclusion path of a header."""
+        """Returns the inclusion path of a header."""
         return self._proofs.inclusion(height, size)
 
     def consistency(self, first: int, second: int) -> tuple[bytes, ...]:
-        """Return the consistency path between two sizes."""
+        """Returns the consistency path between two sizes."""
         return self._proofs.consistency(first, second)
 
     def history_root(self, size: int) -> bytes:
-        """Return the root of the history tree at a size."""
+        """Returns the root of the history tree at a size."""
         return self._proofs.history_root(size)
 
     def state(self, key: bytes, height: int) -> ProvenValue:
-        """Prove what a key of the state had after a block."""
+        """Proves the value of a state key after a block."""
         return self._proofs.state(key, height)
 
     def twin(self, twin_id: TwinId, height: int) -> ProvenTwin:
-        """Prove all of a twin after a block."""
+        """Proves all of a twin after a block."""
         return self._proofs.twin(twin_id, height)
 
     def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenLeaf:
-        """Prove one leaf of a twin's tree after a block."""
+        """Proves one leaf of a twin's tree after a block."""
         return self._proofs.twin_property(twin_id, key, height)
 
     def transactions(self, height: int) -> Sequence[bytes]:
-        """Return a block's transactions."""
+        """Returns a block's transactions."""
         block = self._reader.block(height)
         return executed_transactions(block.payload, len(block.receipts))
 
     def receipts(self, height: int) -> Sequence[bytes]:
-        """Return a block's receipts."""
+        """Returns a block's receipts."""
         return self._reader.receipts(height)
 
     def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[UpdateLocation]:
-        """Return where the updates of a twin stand."""
+        """Returns the locations of a twin's updates."""
         return self._reader.updates(twin_id, after_version, limit)
 
     def location(self, transaction_id: bytes) -> Location | None:
-        """Return where a transaction used its id up."""
+        """Returns the location of the transaction that consumed an id."""
         return self._reader.location(transaction_id)
 
 
@@ -91,7 +91,7 @@ class Proving:
     paths: ChangePaths
 
     def prove(self, request: pb.ProveRequest, caller: Caller) -> pb.ProveResponse:
-        """Return a bundle, or a claim alone, of what the caller may read; or a claim beside a head.
+        """Returns a bundle, a claim alone, or a claim with a head, if the caller may read it.
 
         Raises:
             LedgerError: BAD_REQUEST, NOT_CERTIFIED, HEIGHT_NOT_REACHED, PRUNED, TWIN_NOT_FOUND,
@@ -99,7 +99,7 @@ class Proving:
         """
         if request.WhichOneof("claim") is None:
             raise LedgerError(Code.BAD_REQUEST, "it names no claim")
-        # The certificate first: the snapshot then holds every block that it certifies.
+        # Read the certificate first, so that the snapshot holds every block that it certifies.
         certificate = self.heads.certificate
         if certificate is None:
             raise LedgerError(Code.NOT_CERTIFIED)
@@ -122,9 +122,9 @@ class Proving:
         caller: Caller,
     ) -> pb.ProveResponse:
         builder = Builder(ProvenSnapshot(reader), self.paths, certificate.raw, under_size)
-        judged = PermittedClaims(builder, ProofVisibility(Visibility.of(caller, reader)))
+        permitted = PermittedClaims(builder, ProofVisibility(Visibility.of(caller, reader)))
         kind = request.WhichOneof("claim") or ""
-        claim = judged.claim(kind, getattr(request, kind))
+        claim = permitted.claim(kind, getattr(request, kind))
         if not under_size:
             return pb.ProveResponse(bundle=builder.bundle(claim, request.trusted_size))
         raw = encode_claim(claim)
@@ -135,11 +135,11 @@ class Proving:
 
 @contextmanager
 def _certified_yet(certificate: Certificate, reader: ChainReader) -> Iterator[None]:
-    """Tell a caller to wait, not that something is gone, while only what is gone is certified.
+    """Turns PRUNED into NOT_CERTIFIED while the only certified states are already pruned.
 
-    A node keeps the state of the newest head that it knows as certified. But newer ones may come
-    between the reading of the certificate and the snapshot, and a folder may be of a program that
-    kept it not.
+    A node keeps the state of the newest head that it knows to be certified. But newer heads may be
+    certified between reading the certificate and taking the snapshot, and the data folder may come
+    from a version that did not keep that state.
     """
     try:
         yield
@@ -147,5 +147,5 @@ def _certified_yet(certificate: Certificate, reader: ChainReader) -> Iterator[No
         newest, oldest = certificate.checkpoint.height, reader.trees.oldest_height
         if error.code is not Code.PRUNED or newest >= oldest:
             raise
-        said = f"it knows {newest} as certified, and keeps the states from {oldest} on"
-        raise LedgerError(Code.NOT_CERTIFIED, said) from error
+        detail = f"it knows {newest} as certified, and keeps the states from {oldest} on"
+        raise LedgerError(Code.NOT_CERTIFIED, detail) from error

@@ -1,4 +1,4 @@
-"""Records to messages. Nothing is read or decided here."""
+"""Converts records to protobuf messages. Nothing is read or decided here."""
 
 from collections.abc import Iterable
 from typing import Final, cast
@@ -29,7 +29,7 @@ _SECTIONS: Final = {
 
 
 def error_message(error: LedgerError) -> ledger_service_pb2.Error:
-    """Render an error that stands among results."""
+    """Renders an error that is one of several results."""
     return ledger_service_pb2.Error(
         code=error.code,
         message=error.message,
@@ -39,11 +39,11 @@ def error_message(error: LedgerError) -> ledger_service_pb2.Error:
 
 
 def status_message(
-    transaction_id: TransactionId, standing: SubmissionStatus | None, certified_height: int
+    transaction_id: TransactionId, submitted: SubmissionStatus | None, certified_height: int
 ) -> ledger_service_pb2.TransactionStatus:
-    """Render where a transaction stands; None when this node does not know it."""
+    """Renders a transaction's status. `submitted` is None if this node does not know it."""
     status = ledger_service_pb2.TransactionStatus(transaction_id=transaction_id)
-    match standing:
+    match submitted:
         case None:
             status.stage = ledger_service_pb2.STAGE_UNKNOWN
         case Waiting():
@@ -51,8 +51,8 @@ def status_message(
         case Expired():
             status.stage = ledger_service_pb2.STAGE_EXPIRED
         case Settled():
-            status.stage = _settled_stage(standing, certified_height)
-            status.receipt.CopyFrom(_receipt_message(standing))
+            status.stage = _settled_stage(submitted, certified_height)
+            status.receipt.CopyFrom(_receipt_message(submitted))
     return status
 
 
@@ -82,7 +82,7 @@ def _receipt_message(settled: Settled) -> block_pb2.Receipt:
 
 
 def block_message(block: StoredBlock) -> block_pb2.Block:
-    """Render a block: every byte string as it was hashed."""
+    """Renders a block: every byte string as it was hashed."""
     return block_pb2.Block(
         header=block.header,
         kind=cast("block_pb2.EntryKind.ValueType", int(block.kind)),
@@ -104,7 +104,7 @@ def twin_message(
     properties: Iterable[Property] = (),
     relationships: Iterable[Relationship] = (),
 ) -> twin_service_pb2.Twin:
-    """Render a twin."""
+    """Renders a twin."""
     return twin_service_pb2.Twin(
         twin_id=twin.twin_id,
         model=twin.model,
@@ -132,7 +132,7 @@ def twin_message(
 
 
 def origin_message(origin: Origin) -> twin_service_pb2.Origin:
-    """Render where something came from."""
+    """Renders the origin of a property or relationship."""
     return twin_service_pb2.Origin(
         transaction_id=origin.transaction_id,
         authors=origin.authors,
@@ -143,7 +143,7 @@ def origin_message(origin: Origin) -> twin_service_pb2.Origin:
 
 
 def member_message(member: Member) -> consortium_service_pb2.Member:
-    """Render a member with its nodes."""
+    """Renders a member with its nodes."""
     return consortium_service_pb2.Member(
         name=member.name,
         nodes=[
@@ -166,7 +166,7 @@ def member_message(member: Member) -> consortium_service_pb2.Member:
 
 
 def identity_message(record: IdentityRecord) -> consortium_service_pb2.IdentityRecord:
-    """Render an identity."""
+    """Renders an identity."""
     return consortium_service_pb2.IdentityRecord(
         identity=record.identity,
         public_key=record.public_key,

@@ -37,13 +37,13 @@ from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
 _MAX_WATCHED: Final = 100
-"""By one call. Each takes some hundred bytes of memory for as long as it is watched."""
+"""The most twins that one call may watch. Each costs some hundred bytes while it is watched."""
 _LIST_SCAN: Final = 10_000
-"""Twins looked at for one page: a filter that matches few must not take a thread for long."""
+"""The twins examined for one page, so that a narrow filter cannot occupy a thread for long."""
 _BLOCKS_AT_ONCE: Final = 16
-"""Blocks looked at for a watcher in one turn of its caller at the threads."""
+"""The blocks examined for a watcher in one turn at the reader threads."""
 _CURSOR_EVERY_S: Final = 10.0
-"""How long a watcher hears nothing at most while blocks come that have nothing for it."""
+"""The longest silence of a watch while only blocks without updates for it arrive."""
 _GROUNDS: Final = {
     Ground.OWNER_ADMIN: pb.GROUND_OWNER_ADMIN,
     Ground.READS_ALL: pb.GROUND_READS_ALL,
@@ -59,8 +59,8 @@ _DIRECTIONS: Final = {
 }
 
 
-class _Place(NamedTuple):
-    """Where a watcher reads on: the first transactions of the block may have been sent."""
+class _Position(NamedTuple):
+    """A watcher's position: a block, and the last of its transactions that was already sent."""
 
     height: int
     after_index: int = -1
@@ -68,7 +68,7 @@ class _Place(NamedTuple):
 
 @dataclass(slots=True)
 class TwinService:
-    """The implementation; every method serves the rpc of its name."""
+    """The handlers of TwinService."""
 
     DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["TwinService"]
 
@@ -81,19 +81,19 @@ class TwinService:
 
     @rpc(Audience.PER_CALLER, FIELDS)
     async def get_twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
-        """Return one twin with its properties and relationships."""
+        """Returns one twin with its properties and relationships."""
         await self.feed.reached(request.min_height)
         return await self.readers.run(caller.sender, self._twin, request, caller)
 
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
             visibility = Visibility.of(caller, state)
-            twin = _seen(visibility, visibility.load(names.twin_id(request.twin_id)))
+            twin = _visible_twin(visibility, visibility.load(names.twin_id(request.twin_id)))
             return serialized(pb.GetTwinResponse(twin=twin, height=state.applied_height or 0))
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def list_twins(self, request: pb.ListTwinsRequest, caller: Caller) -> pb.ListTwinsResponse:
-        """Return a page of twins."""
+        """Returns a page of twins."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             rest = _twins(state, request.prefix, request.after_id)
@@ -106,7 +106,7 @@ class TwinService:
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def get_history(self, request: pb.GetHistoryRequest, caller: Caller) -> pb.GetHistoryResponse:
-        """Return a page of a twin's updates."""
+        """Returns a page of a twin's updates."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             visibility = Visibility.of(caller, state)
@@ -120,55 +120,57 @@ class TwinService:
 
     @rpc(Audience.PER_CALLER, LISTS)
     def trace(self, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
-        """Return what lies up or down the relationships."""
+        """Returns the twins upstream or downstream of a twin."""
         return _trace(self.chain, request, caller)
 
     @rpc(Audience.PER_CALLER, LISTS)
     async def watch(self, request: pb.WatchRequest, caller: Caller) -> AsyncIterator[bytes]:
-        """Return every update from a cursor on."""
+        """Yields every update after a cursor."""
         if len(request.twin_ids) > _MAX_WATCHED:
             raise LedgerError(Code.BAD_REQUEST, f"at most {_MAX_WATCHED} twins; use a prefix")
         clock, sent_s, sent_height = asyncio.get_running_loop().time, -inf, -1
-        place = self._start(request)
+        position = self._start(request)
         with self.watchers.watching(request.twin_ids, request.prefix) as watcher:
             while True:
                 newest = self.feed.height
                 watcher.begin()
-                if place.height <= newest:
-                    raw, place = await self.readers.run(
-                        caller.sender, self._next, watcher, caller, place, newest
+                if position.height <= newest:
+                    raw, position = await self.readers.run(
+                        caller.sender, self._next, watcher, caller, position, newest
                     )
                     if raw:
-                        sent_s, sent_height = clock(), place.height - 1
+                        sent_s, sent_height = clock(), position.height - 1
                         yield raw
                         continue
-                if place.height - 1 > sent_height and clock() - sent_s >= self.cursor_every_s:
-                    sent_s, sent_height = clock(), place.height - 1
-                    yield pb.WatchResponse(cursor=_behind(sent_height)).SerializeToString()
-                if place.height > newest:
+                if position.height - 1 > sent_height and clock() - sent_s >= self.cursor_every_s:
+                    sent_s, sent_height = clock(), position.height - 1
+                    yield pb.WatchResponse(cursor=_cursor_after(sent_height)).SerializeToString()
+                if position.height > newest:
                     updated_at = await watcher.updated(self.cursor_every_s)
-                    place = _Place(updated_at or self.feed.height + 1)
+                    position = _Position(updated_at or self.feed.height + 1)
 
     def _next(
-        self, watcher: Watcher, caller: Caller, place: _Place, newest: int
-    ) -> tuple[bytes, _Place]:
-        """Return the next message with updates, if some blocks have any, and what comes after."""
-        for height in range(place.height, min(newest, place.height + _BLOCKS_AT_ONCE - 1) + 1):
-            after_index = place.after_index if height == place.height else -1
-            asked = [
+        self, watcher: Watcher, caller: Caller, position: _Position, newest: int
+    ) -> tuple[bytes, _Position]:
+        """Returns the next message with updates, if a few blocks have any, and a new position."""
+        for height in range(
+            position.height, min(newest, position.height + _BLOCKS_AT_ONCE - 1) + 1
+        ):
+            after_index = position.after_index if height == position.height else -1
+            watched = [
                 each
                 for each in self.updates.of_block(height)
                 if each.update.origin.cursor.index > after_index
                 and watcher.wants(each.update.twin_id)
             ]
-            updates = self._disclosed(asked, caller) if asked else b""
+            updates = self._disclosed(watched, caller) if watched else b""
             if updates:
-                cursor = pb.WatchResponse(cursor=_behind(height)).SerializeToString()
-                return updates + cursor, _Place(height + 1)
-        return b"", _Place(height + 1)
+                cursor = pb.WatchResponse(cursor=_cursor_after(height)).SerializeToString()
+                return updates + cursor, _Position(height + 1)
+        return b"", _Position(height + 1)
 
     def _disclosed(self, updates: Sequence[Sendable], caller: Caller) -> bytes:
-        """Return what the caller may read of updates, by the rules that hold now."""
+        """Returns the updates as far as the caller may read them under the current rules."""
         parts = list[bytes]()
         with self.chain.snapshot() as state:
             visibility = Visibility.of(caller, state)
@@ -184,7 +186,7 @@ class TwinService:
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
-        """Return a twin's policy."""
+        """Returns a twin's policy."""
         with self.chain.snapshot() as state:
             return _policy(Visibility.of(caller, state), request)
 
@@ -192,25 +194,25 @@ class TwinService:
     def explain_access(
         self, request: pb.ExplainAccessRequest, caller: Caller
     ) -> pb.ExplainAccessResponse:
-        """Return which rule decides what an identity may do."""
+        """Returns which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
             return _explain(Visibility.of(caller, state), request)
 
-    def _start(self, request: pb.WatchRequest) -> _Place:
+    def _start(self, request: pb.WatchRequest) -> _Position:
         if not request.HasField("after"):
-            return _Place(self.feed.height + 1)
+            return _Position(self.feed.height + 1)
         height, index = request.after.height, request.after.index
         if height > self.feed.height:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, f"the newest height is {self.feed.height}")
-        return _Place(height + 1) if index == WHOLE_BLOCK else _Place(height, index)
+        return _Position(height + 1) if index == WHOLE_BLOCK else _Position(height, index)
 
 
-def _behind(height: int) -> pb.Cursor:
-    """Return the cursor behind a whole block."""
+def _cursor_after(height: int) -> pb.Cursor:
+    """Returns the cursor after a whole block."""
     return pb.Cursor(height=height, index=WHOLE_BLOCK)
 
 
-def _seen(visibility: Visibility, twin: Twin) -> pb.Twin:
+def _visible_twin(visibility: Visibility, twin: Twin) -> pb.Twin:
     every = properties(visibility.state, twin.twin_id)
     edges = relationships(visibility.state, twin.twin_id)
     seen, related = (
@@ -230,20 +232,20 @@ def _twins(state: ChainReader, prefix: str, after: str) -> Iterator[Twin]:
 def _page(
     twins_after: Iterable[Twin], request: pb.ListTwinsRequest, size: int, visibility: Visibility
 ) -> tuple[list[Twin], str]:
-    """Return a page and where the next begins; the page may be short when few twins match.
+    """Returns a page and the id after which the next begins. It may be short if few twins match.
 
-    The next begins after a twin that the caller may know of. Where there is none, looking goes on
-    past the bound: a place among hidden twins could only be told by the id of one.
+    That id must be of a twin that is visible to the caller. If there is none yet, the scan
+    continues past its bound, because a position among hidden twins would disclose the id of one.
     """
-    found, last = list[Twin](), ""
-    for looked_at, twin in enumerate(twins_after):
-        if last and (len(found) == size or looked_at >= _LIST_SCAN):
-            return found, last
+    page, last = list[Twin](), ""
+    for examined, twin in enumerate(twins_after):
+        if last and (len(page) == size or examined >= _LIST_SCAN):
+            return page, last
         if visibility.shows(twin):
             last = twin.twin_id
             if _matches(twin, request):
-                found.append(twin)
-    return found, ""
+                page.append(twin)
+    return page, ""
 
 
 def _matches(twin: Twin, request: pb.ListTwinsRequest) -> bool:
@@ -255,7 +257,7 @@ def _matches(twin: Twin, request: pb.ListTwinsRequest) -> bool:
 
 
 def _policy(visibility: Visibility, request: pb.GetAccessRequest) -> pb.GetAccessResponse:
-    """Return as much of a twin's policy as the caller may see."""
+    """Returns as much of a twin's policy as the caller may see."""
     twin = visibility.load(names.twin_id(request.twin_id))
     policy = visibility.access(twin).policy
     rules = [
@@ -278,7 +280,7 @@ def _policy(visibility: Visibility, request: pb.GetAccessRequest) -> pb.GetAcces
 
 
 def _explain(visibility: Visibility, request: pb.ExplainAccessRequest) -> pb.ExplainAccessResponse:
-    """Return what an identity may do at a path, and the rule that decides each.
+    """Returns what an identity may do at a path, and the rule that decides each.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND or ACCESS_DENIED.
@@ -286,14 +288,14 @@ def _explain(visibility: Visibility, request: pb.ExplainAccessRequest) -> pb.Exp
     twin = visibility.load(names.twin_id(request.twin_id))
     path = read_path(request.path, load_consortium(visibility.state).limits.max_path_depth)
     access = visibility.access(twin)
-    who = _asked_about(visibility, access, request.identity)
+    subject = _subject(visibility, access, request.identity)
     return pb.ExplainAccessResponse(
-        decisions=[_decision(access, who, permission, path) for permission in Permission],
+        decisions=[_decision(access, subject, permission, path) for permission in Permission],
         height=visibility.state.applied_height or 0,
     )
 
 
-def _asked_about(visibility: Visibility, access: Access, identity: str) -> IdentityRecord:
+def _subject(visibility: Visibility, access: Access, identity: str) -> IdentityRecord:
     if identity in ("", visibility.reader.identity):
         return visibility.reader
     may_ask = access.decide(visibility.reader, Permission.ADMINISTER, WHOLE_TWIN).allowed
@@ -306,12 +308,12 @@ def _asked_about(visibility: Visibility, access: Access, identity: str) -> Ident
 
 
 def _decision(
-    access: Access, who: IdentityRecord, permission: Permission, path: str
+    access: Access, subject: IdentityRecord, permission: Permission, path: str
 ) -> pb.AccessDecision:
-    decision = access.decide(who, permission, path)
+    decision = access.decide(subject, permission, path)
     message = pb.AccessDecision(
         permission=_number(permission),
-        allowed=decision.allowed and not who.revoked,
+        allowed=decision.allowed and not subject.revoked,
         ground=_GROUNDS[decision.ground],
         sign_offs=[_sign_off_message(each) for each in access.sign_offs(permission, path)],
     )
@@ -321,7 +323,7 @@ def _decision(
 
 
 def _rule_message(rule: Rule) -> access_pb2.AccessRule:
-    """Render a rule."""
+    """Renders a rule."""
     return access_pb2.AccessRule(
         path=rule.path,
         subject=rule.subject.text,
@@ -332,7 +334,7 @@ def _rule_message(rule: Rule) -> access_pb2.AccessRule:
 
 
 def _sign_off_message(sign_off: SignOff) -> access_pb2.SignOff:
-    """Render a sign-off."""
+    """Renders a sign-off."""
     return access_pb2.SignOff(
         path=sign_off.path,
         permissions=_numbers(sign_off.permissions),
@@ -351,7 +353,7 @@ def _number(permission: Permission) -> Any:
 
 
 def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
-    """Return what lies up or down the relationships of a twin.
+    """Returns the twins upstream or downstream of a twin, read at one height.
 
     Raises:
         LedgerError: BAD_REQUEST, BAD_TWIN_ID, TWIN_NOT_FOUND.
@@ -363,7 +365,7 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
         visibility = Visibility.of(caller, state)
         start = visibility.load(names.twin_id(request.twin_id))
         try:
-            found = trace(
+            result = trace(
                 start.twin_id,
                 direction,
                 request.max_depth or _DEFAULT_DEPTH,
@@ -375,18 +377,18 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
         except ValueError as error:
             raise LedgerError(Code.BAD_REQUEST, str(error)) from error
         return pb.TraceResponse(
-            twins=[_traced_twin(state, twin_id, depth) for twin_id, depth in found.depths.items()],
+            twins=[_traced_twin(state, twin_id, depth) for twin_id, depth in result.depths.items()],
             relationships=[
                 pb.TracedRelationship(source_id=edge.source, name=edge.name, target_id=edge.target)
-                for edge in found.relationships
+                for edge in result.relationships
             ],
-            truncated=found.truncated,
+            truncated=result.truncated,
             height=state.applied_height or 0,
         )
 
 
 def _outgoing(visibility: Visibility, twin_id: TwinId) -> Iterable[tuple[str, str]]:
-    """The relationships the caller may read, to twins that show themselves to it."""
+    """Returns the relationships that the caller may read and whose targets it may see."""
     edges = visibility.relationships(twin_id, relationships(visibility.state, twin_id))
     return ((edge.name, edge.target_id) for edge in edges if visibility.knows(edge.target_id))
 

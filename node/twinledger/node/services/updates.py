@@ -1,8 +1,8 @@
-"""Updates of twins as history and watch tell them, read back from the blocks that made them.
+"""Reads the updates of twins back from their blocks, for history and watch.
 
-A block's receipts say which operations took effect; the operations themselves are decoded from the
-transactions as they were signed. A few decoded blocks are kept, because everyone who watches reads
-the same newest ones.
+A block's receipts say which operations took effect. The operations themselves are decoded from the
+signed transactions. A few decoded blocks are cached, because all watchers read the same newest
+ones.
 """
 
 import threading
@@ -24,24 +24,24 @@ from twinledger.twins.operations import registry
 from twinledger.v1 import transaction_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
-_KEPT_BYTES: Final = 8 << 20
-"""Of the newest blocks that were read, as their updates are sent."""
+_CACHE_BYTES: Final = 8 << 20
+"""The size of the cache of recently read blocks, measured by their serialized updates."""
 _BLOCK_BYTES: Final = 1 << 10
 _HISTORY_BYTES: Final = 8 << 20
-"""Of the blocks that are read for one page of a history."""
+"""The most bytes of blocks that are read for one page of a history."""
 WHOLE_BLOCK: Final = 2**32 - 1
-"""The index of a cursor behind every transaction of its block."""
+"""The index of a cursor after every transaction of its block."""
 
 
 class Sendable(NamedTuple):
-    """An update, and the part of a WatchResponse that carries it: it is the same for many."""
+    """An update, and its serialized part of a WatchResponse, which many watchers share."""
 
     update: pb.TwinUpdate
     raw: bytes
 
     @classmethod
     def of(cls, update: pb.TwinUpdate) -> Self:
-        """Render an update."""
+        """Renders an update."""
         return cls(update, pb.WatchResponse(updates=[update]).SerializeToString())
 
 
@@ -51,57 +51,59 @@ class Updates:
 
     chain: ChainStore
     _lock: threading.Lock = field(default_factory=threading.Lock)
-    _kept: "OrderedDict[int, tuple[Sendable, ...]]" = field(default_factory=OrderedDict)
-    _kept_bytes: int = 0
+    _cache: "OrderedDict[int, tuple[Sendable, ...]]" = field(default_factory=OrderedDict)
+    _cache_bytes: int = 0
 
     def of_block(self, height: int) -> tuple[Sendable, ...]:
-        """Return a block's updates in chain order."""
+        """Returns a block's updates in chain order."""
         with self._lock:
-            if height in self._kept:
-                self._kept.move_to_end(height)
-                return self._kept[height]
+            if height in self._cache:
+                self._cache.move_to_end(height)
+                return self._cache[height]
         updates = tuple([Sendable.of(update) for update in updates_of(self.chain.block(height))])
         with self._lock:
-            if height not in self._kept:
-                self._kept[height] = updates
-                self._kept_bytes += _size(updates)
-            while self._kept_bytes > _KEPT_BYTES:
-                _, dropped = self._kept.popitem(last=False)
-                self._kept_bytes -= _size(dropped)
+            if height not in self._cache:
+                self._cache[height] = updates
+                self._cache_bytes += _size(updates)
+            while self._cache_bytes > _CACHE_BYTES:
+                _, dropped = self._cache.popitem(last=False)
+                self._cache_bytes -= _size(dropped)
         return updates
 
     def history(
         self, state: ChainReader, twin_id: TwinId, after_version: int, limit: int
     ) -> list[pb.TwinUpdate]:
-        """Return a twin's updates with greater versions, versions ascending.
+        """Returns a twin's updates with greater versions, versions ascending.
 
         At most `limit`, and fewer where the blocks that hold them are large.
         """
         updates, read_bytes = list[pb.TwinUpdate](), 0
-        places = state.updates(twin_id, after_version, limit)
-        for height, group in groupby(places, attrgetter("height")):
+        locations = state.updates(twin_id, after_version, limit)
+        for height, group in groupby(locations, attrgetter("height")):
             if read_bytes > _HISTORY_BYTES:
                 break
-            block, here = self.chain.block(height), list(group)
+            block, in_block = self.chain.block(height), list(group)
             read_bytes += len(block.payload)
-            wanted = {place.version for place in here}
+            wanted = {location.version for location in in_block}
             updates += [
                 update
-                for update in updates_of(block, {place.transaction_index for place in here})
+                for update in updates_of(
+                    block, {location.transaction_index for location in in_block}
+                )
                 if update.twin_id == twin_id and update.version in wanted
             ]
         return updates
 
 
 def _size(updates: Iterable[Sendable]) -> int:
-    """Return about what keeping updates takes, beside their blocks' own cost."""
+    """Returns the approximate memory that a block's cached updates take."""
     return _BLOCK_BYTES + sum(len(each.raw) for each in updates)
 
 
 def updates_of(
     block: StoredBlock, indexes: Container[int] | None = None
 ) -> Iterator[pb.TwinUpdate]:
-    """Read the updates that a block's transactions made, or some of them, in chain order."""
+    """Yields the updates made by all or some of a block's transactions, in chain order."""
     header = BlockHeader.decode(block.header)
     transactions = executed_transactions(block.payload, len(block.receipts))
     for index, (raw, receipt_bytes) in enumerate(zip(transactions, block.receipts, strict=True)):

@@ -1,7 +1,7 @@
-"""What a caller may see of twins at one state: every read of twins looks through this.
+"""Decides what a caller may see of twins in one state. Every read of twins goes through it.
 
-Rules are in force by the later of block time and this node's clock: a grant ends in time, also
-while no block comes.
+Rules are evaluated at the later of block time and this node's clock, so a grant expires on time
+even while no block is made.
 """
 
 from collections.abc import Iterable
@@ -35,7 +35,7 @@ class Visibility:
 
     @classmethod
     def of(cls, caller: Caller, state: ChainReader) -> Self:
-        """Return what a caller sees; raises what `Caller.recheck` does."""
+        """Returns a caller's visibility. Raises the errors of `Caller.recheck`."""
         caller.recheck()
         height = state.applied_height or 0
         return cls(state, caller.record, max(caller.now_us(), state.header(height).time_us))
@@ -46,31 +46,31 @@ class Visibility:
         return self.reader.role in READ_ALL
 
     def load(self, twin_id: TwinId) -> Twin:
-        """Return a twin, or raise TWIN_NOT_FOUND, alike whether it is hidden or was never there."""
+        """Returns a twin. Raises TWIN_NOT_FOUND for a hidden twin and a missing one alike."""
         twin = find_twin(self.state, twin_id)
         if twin is None or not self.shows(twin):
             raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
         return twin
 
     def shows(self, twin: Twin) -> bool:
-        """Whether the caller may read anything of a twin."""
+        """Returns whether the caller may read anything of a twin."""
         return self.whole or self.access(twin).shows(self.reader)
 
     def knows(self, twin_id: TwinId) -> bool:
-        """Whether a twin is there, and shows itself to the caller."""
+        """Returns whether a twin exists and is visible to the caller."""
         access = self._find(twin_id)
         return access is not None and (self.whole or access.shows(self.reader))
 
     def access(self, twin: Twin) -> Access:
-        """Return the rules of a twin."""
+        """Returns the rules of a twin."""
         return Access(twin.owner, load_policy(self.state, twin.twin_id), self.time_us)
 
     def reads(self, twin_id: TwinId, path: str) -> bool:
-        """Whether the caller may read a path of a twin."""
+        """Returns whether the caller may read a path of a twin."""
         return self.whole or self._may(twin_id, Permission.READ, path)
 
     def reads_kind(self, kind: StateKind, twin_id: TwinId, leaf_key: str = WHOLE_TWIN) -> bool:
-        """Whether the caller may read a record of a state kind.
+        """Returns whether the caller may read a record of a state kind.
 
         `twin_id` and `leaf_key` matter only if the kind's readers depend on a twin.
         """
@@ -89,40 +89,40 @@ class Visibility:
                 return self.reads(twin_id, leaf_key)
 
     def properties(self, twin: Twin, every: Iterable[Property]) -> tuple[Property, ...]:
-        """Return those of a twin's properties that the caller may read."""
+        """Returns those of a twin's properties that the caller may read."""
         reads = partial(self.reads_kind, PROPERTY, twin.twin_id)
         return tuple([item for item in every if reads(f"{item.section}/{item.path}")])
 
     def relationships(self, twin_id: TwinId, every: Iterable[Relationship]) -> list[Relationship]:
-        """Return those of a twin's relationships that the caller may read."""
+        """Returns those of a twin's relationships that the caller may read."""
         return [item for item in every if self.relates(twin_id, item.name, item.target_id)]
 
     def relates(self, twin_id: TwinId, name: str, target_id: str) -> bool:
-        """Whether the caller may read one relationship of a twin."""
+        """Returns whether the caller may read one relationship of a twin."""
         return self.reads_kind(RELATIONSHIP, twin_id, f"{RELATIONSHIPS}/{name}/{target_id}")
 
     def update(self, update: pb.TwinUpdate) -> pb.TwinUpdate:
-        """Return an update as the caller may read it."""
+        """Returns an update as the caller may read it."""
         if self.whole:
             return update
-        shown = disclose(update.operation, self)
-        if shown == update.operation:
+        disclosed = disclose(update.operation, self)
+        if disclosed == update.operation:
             return update
-        told = pb.TwinUpdate(twin_id=update.twin_id, version=update.version, withheld=True)
-        if shown is None:
-            told.origin.block_time_us = update.origin.block_time_us
-            told.origin.cursor.CopyFrom(update.origin.cursor)
-            return told
-        told.operation.CopyFrom(shown)
-        told.operation_index = update.operation_index
-        told.origin.CopyFrom(update.origin)
-        return told
+        redacted = pb.TwinUpdate(twin_id=update.twin_id, version=update.version, withheld=True)
+        if disclosed is None:
+            redacted.origin.block_time_us = update.origin.block_time_us
+            redacted.origin.cursor.CopyFrom(update.origin.cursor)
+            return redacted
+        redacted.operation.CopyFrom(disclosed)
+        redacted.operation_index = update.operation_index
+        redacted.origin.CopyFrom(update.origin)
+        return redacted
 
     def sees_rule(self, twin_id: TwinId, path: str, subjects: Iterable[str]) -> bool:
-        """Whether the caller may see a rule: it administers the path, or the rule means it."""
+        """Returns whether the caller administers a rule's path or is one of its subjects."""
         return (
             self.whole
-            or any(_means(text, self.reader) for text in subjects)
+            or any(_names_reader(text, self.reader) for text in subjects)
             or self._may(twin_id, Permission.ADMINISTER, path)
         )
 
@@ -137,5 +137,5 @@ class Visibility:
         return self._access[twin_id]
 
 
-def _means(text: str, who: IdentityRecord) -> bool:
-    return text in subjects_of(who.identity, who.role)
+def _names_reader(text: str, reader: IdentityRecord) -> bool:
+    return text in subjects_of(reader.identity, reader.role)

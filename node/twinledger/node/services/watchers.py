@@ -1,6 +1,6 @@
-"""Wakes those who watch twins when a block has updated theirs, and nobody else.
+"""Wakes the watchers of the twins that a block has updated, and no others.
 
-Most devices watch few twins, and most blocks update few, so most watchers need not look.
+Most devices watch few twins, and most blocks update few, so most watchers can stay asleep.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from typing import Final
 from twinledger.ledger.errors import Code, LedgerError
 
 _AT_ONCE: Final = 100
-"""Watchers woken in one turn of the event loop."""
+"""The most watchers woken in one turn of the event loop."""
 
 
 @dataclass(slots=True, eq=False)
@@ -28,12 +28,12 @@ class Watcher:
     _updated: asyncio.Event = field(default_factory=asyncio.Event)
 
     def begin(self) -> None:
-        """Forget the blocks until now."""
+        """Forgets the blocks executed so far."""
         self.updated_at = None
         self._updated.clear()
 
     async def updated(self, patience_s: float) -> int | None:
-        """Return the first block that updated a watched twin; None when there is none for long.
+        """Returns the first height that updated a watched twin, or None after `patience_s`.
 
         Raises:
             LedgerError: STOPPING.
@@ -47,13 +47,13 @@ class Watcher:
         return self.updated_at
 
     def wants(self, twin_id: str) -> bool:
-        """Whether a twin is watched."""
+        """Returns whether a twin is watched."""
         if self.twin_ids and not self.prefix:
             return twin_id in self.twin_ids
         return twin_id.startswith(self.prefix) or twin_id in self.twin_ids
 
     def wake(self) -> None:
-        """End the waiting."""
+        """Ends the wait."""
         self._updated.set()
 
 
@@ -67,7 +67,7 @@ class Watchers:
 
     @contextmanager
     def watching(self, twin_ids: Collection[str], prefix: str) -> Iterator[Watcher]:
-        """Return a watcher that is woken for as long as this is entered; no ids and prefix: all."""
+        """Registers a watcher while entered. Without ids and prefix it watches all twins."""
         watcher = Watcher(frozenset(twin_ids), prefix, closed=self._closed)
         entries = [(self._by_twin, each) for each in watcher.twin_ids]
         if prefix or not twin_ids:
@@ -83,7 +83,7 @@ class Watchers:
                     del index[key]
 
     def executed(self, height: int, updated: Collection[str]) -> None:
-        """Wake those who watch a twin that a block has updated."""
+        """Wakes the watchers of the twins that a block has updated."""
         woken = set[Watcher]()
         ids = sorted(set(updated))
         for twin_id in ids:
@@ -98,7 +98,7 @@ class Watchers:
         _wake(fresh)
 
     def close(self) -> None:
-        """Wake everyone for the last time: the node is stopping."""
+        """Wakes all watchers for the last time, because the node is stopping."""
         self._closed = True
         for watchers in (*self._by_twin.values(), *self._by_prefix.values()):
             for watcher in watchers:
@@ -107,7 +107,7 @@ class Watchers:
 
 
 def _wake(watchers: list[Watcher]) -> None:
-    """Wake some, and the rest when the event loop has looked for other news."""
+    """Wakes some watchers now, and the rest after the event loop has polled for I/O."""
     for watcher in watchers[:_AT_ONCE]:
         watcher.wake()
     if len(watchers) > _AT_ONCE:

@@ -1,12 +1,12 @@
 """The history tree over HTTP, in the layout of c2sp.org/tlog-tiles, for transparency-log clients.
 
-What it is for: programs that know nothing of this ledger follow its log, check that it only grows,
-and find every header in it. Off unless the operator gives an address.
+With it, programs that know nothing of this ledger can follow its log, check that it only grows, and
+find every header in it. It is off unless the operator configures an address.
 
-What it never does: answer a stranger, tell a caller what the call GetBlock would not, serve what
-is not certified yet, or load anything of an HTTP server into a node that has no use for it: only
-``running`` imports ``server``, and only when it is asked for.
+It never answers an unauthenticated caller, discloses more than GetBlock would, or serves anything
+that is not certified yet. A node without tiles loads no HTTP server: only `running` imports
+`server`, and only when needed.
 
-Read in this order: ``naming`` (what a path names), ``answers`` (its bytes), ``application`` (who
-asks, and how it is said in HTTP), ``listener`` and ``server`` (the port).
+Read in this order: `naming` (the tile of a path), `answers` (its bytes), `application`
+(authentication and HTTP responses), `listener` and `server` (the port).
 """

@@ -1,4 +1,4 @@
-"""What lies at each path: the checkpoint, the tiles and the entries of one node's history tree."""
+"""The content of each path: the checkpoint, the tiles and the entries of the history tree."""
 
 import struct
 from collections.abc import Callable
@@ -29,16 +29,16 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Tiles:
-    """Answers under the newest certified head. May be used from any thread."""
+    """The tree under the newest certified head. May be used from any thread."""
 
     chain: ChainStore
     signer: MessageSigner
     """The log's key."""
     certificate: Callable[[], Certificate | None]
-    """The newest certificate."""
+    """Returns the newest certificate."""
 
     def answer(self, path: str) -> Answer:
-        """Return what lies at a path below the log's prefix.
+        """Returns the content of a path below the log's prefix.
 
         Raises:
             LedgerError: TILE_NOT_FOUND; NOT_CERTIFIED, before the first head is.
@@ -58,7 +58,7 @@ class Tiles:
         return Answer(content, "application/octet-stream", True)
 
     def _checkpoint(self, certificate: Certificate) -> bytes:
-        """The certified head, with the log's own line before the cosignatures."""
+        """Returns the certified head, with the log's own signature before the cosignatures."""
         note = SignedNote.parse(certificate.raw)
         own = log_line(self.signer, certificate.checkpoint)
         return SignedNote(note.text, (own, *note.lines)).encode()

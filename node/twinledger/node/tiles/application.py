@@ -1,7 +1,8 @@
-"""The HTTP side: who asks, what is answered, and how a refusal is said.
+"""The HTTP application: authentication, responses and errors.
 
-Whoever asks shows a read token made for ``METHOD``, as ``Authorization: Bearer`` and base64url. It
-passes the same authenticator as every call; a stranger is told nothing, not even which paths there are.
+A caller presents a read token for `TILES_METHOD` as `Authorization: Bearer`, in base64url. The
+token is checked like that of any call. An unauthenticated caller learns nothing, not even which
+paths exist.
 """
 
 import asyncio
@@ -24,9 +25,9 @@ from twinledger.node.calls.methods import Audience
 from twinledger.node.tiles.answers import Answer, Tiles
 
 MAX_REQUESTS: Final = 32
-"""Answers being made at once; more are told when to come back."""
+"""The most requests being answered at once. Further ones are asked to retry later."""
 _AUDIENCE: Final = Audience.LEDGER_READERS
-"""The tree's entries are the headers of blocks: whoever may read those may read this."""
+"""The tree's entries are block headers, so its audience is that of GetBlock."""
 _SCHEME: Final = "bearer "
 _HEADER_MAX: Final = len(_SCHEME) + 4 * (TOKEN_BYTES_MAX // 3 + 1)
 
@@ -38,37 +39,37 @@ _STATUSES: Final = {
     "UNAVAILABLE": 503,
     "FAILED_PRECONDITION": 503,
 }
-"""By the gRPC status a code travels under elsewhere; others are faults of the node."""
+"""The HTTP status for an error's gRPC status. Any other error is a fault of the node."""
 
 logger = logging.getLogger(__name__)
 
 
 def application(tiles: Tiles, authenticator: Authenticator, gate: Gate | None = None) -> Starlette:
-    """Return the application; every path is behind the authenticator."""
-    places = gate or Gate(MAX_REQUESTS)
+    """Returns the application. Every path needs authentication."""
+    limit = gate or Gate(MAX_REQUESTS)
 
     async def answer(request: Request) -> Response:
         try:
-            with places:
+            with limit:
                 authenticator.enter(TILES_METHOD, _AUDIENCE, _token(request))
-                found = await asyncio.to_thread(tiles.answer, request.path_params["path"])
+                content = await asyncio.to_thread(tiles.answer, request.path_params["path"])
         except LedgerError as error:
             return _refusal(error)
         except Exception:
             logger.exception("a tile could not be served", extra={"path": request.url.path})
             return _refusal(LedgerError(Code.INTERNAL, "see the node's log"))
-        return _response(found)
+        return _response(content)
 
     return Starlette(routes=[Route("/{path:path}", answer, methods=["GET"])])
 
 
 def _token(request: Request) -> list[tuple[str, bytes]]:
-    """The token of a request, as the authenticator looks for it."""
-    shown = request.headers.getlist("authorization")
-    if not shown:
+    """Returns the token of a request, in the form of gRPC metadata."""
+    headers = request.headers.getlist("authorization")
+    if not headers:
         return []
-    text = shown[0]
-    if len(shown) > 1 or len(text) > _HEADER_MAX or not text.lower().startswith(_SCHEME):
+    text = headers[0]
+    if len(headers) > 1 or len(text) > _HEADER_MAX or not text.lower().startswith(_SCHEME):
         raise LedgerError(Code.TOKEN_REFUSED, "it is not one bearer token")
     raw = text[len(_SCHEME) :].strip().rstrip("=")
     try:
@@ -77,15 +78,15 @@ def _token(request: Request) -> list[tuple[str, bytes]]:
         raise LedgerError(Code.TOKEN_REFUSED, "it is not base64url") from None
 
 
-def _response(found: Answer) -> Response:
-    """Immutable for who was let in; a cache that others share must not keep it."""
-    kept = "private, max-age=31536000, immutable" if found.immutable else "private, no-cache"
-    headers = {"Cache-Control": kept, "Content-Type": found.media_type}
-    return Response(found.content, headers=headers)
+def _response(answer: Answer) -> Response:
+    """Returns the response. The caller may cache it, but a shared cache must not."""
+    caching = "private, max-age=31536000, immutable" if answer.immutable else "private, no-cache"
+    headers = {"Cache-Control": caching, "Content-Type": answer.media_type}
+    return Response(answer.content, headers=headers)
 
 
 def _refusal(error: LedgerError) -> Response:
-    """A refusal by its code, its sentence and the next step, a line each."""
+    """Returns an error response with three lines: the code, the message and the next step."""
     status = 429 if error.code is Code.RATE_LIMITED else _STATUSES.get(_status_of(error), 500)
     if error.code is Code.NOT_CERTIFIED:
         status = 404

@@ -1,7 +1,7 @@
-"""A listening socket that holds so many connections and no more.
+"""A listening socket with a limit on its open connections.
 
-What comes beyond is closed at once: the server behind it has no bound of its own, and whoever opens
-connections and says nothing must not take all the descriptors of a node.
+Further connections are closed at once. The HTTP server has no such limit, and idle connections must
+not use up the node's file descriptors.
 """
 
 import socket
@@ -13,33 +13,33 @@ _BACKLOG: Final = 64
 
 
 class Listener(socket.socket):
-    """Counts the connections that it accepted and that are open."""
+    """A listening socket that counts its open connections."""
 
     def __init__(self, family: int, most: int) -> None:
-        """`most` connections may be open at once."""
+        """Allows `most` connections to be open at once."""
         super().__init__(family, socket.SOCK_STREAM)
         self.most = most
         self.open_connections = 0
 
     def accept(self) -> tuple[socket.socket, Any]:
-        """Accept a connection, or close it and say that there is none."""
-        found, address = super().accept()
+        """Accepts a connection. Beyond the limit, closes it and raises BlockingIOError."""
+        connection, address = super().accept()
         if self.open_connections >= self.most:
-            found.close()
+            connection.close()
             raise BlockingIOError
         self.open_connections += 1
-        return _Counted(found, self), address
+        return _Counted(connection, self), address
 
 
 class _Counted(socket.socket):
-    """A connection that tells its listener when it is closed."""
+    """A connection that notifies its listener when it is closed."""
 
     def __init__(self, accepted: socket.socket, listener: Listener) -> None:
         super().__init__(accepted.family, accepted.type, accepted.proto, fileno=accepted.detach())
         self._listener: Listener | None = listener
 
     def close(self) -> None:
-        """Close it; closing twice is harmless."""
+        """Closes the connection. Closing twice is harmless."""
         super().close()
         listener, self._listener = self._listener, None
         if listener is not None:
@@ -47,7 +47,7 @@ class _Counted(socket.socket):
 
 
 def listen(address: str, most: int) -> Listener:
-    """Open a port, host:port, for so many connections.
+    """Opens a port at host:port for at most `most` connections.
 
     Raises:
         LedgerError: ADDRESS_IN_USE.

@@ -1,8 +1,8 @@
-"""Which tile a path names.
+"""The paths of tiles.
 
-`tile/L/N` has the hashes number 256 N to 256 N + 255 of level 8 L of the tree, `tile/entries/N` the
-entries of those leaves. A tile that is not full is asked for by its width, `.p/W`. N is written in
-groups of three digits, all but the last after an x: 1234067 is x001/x234/067.
+`tile/L/N` holds hashes 256 N to 256 N + 255 of level 8 L of the tree, and `tile/entries/N` the
+entries of those leaves. A partial tile is requested with its width, as `.p/W`. N is written in
+groups of three digits, each but the last after an x: 1234067 is x001/x234/067.
 """
 
 import re
@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Final
 
 WIDTH: Final = 256
-"""Hashes of a full tile."""
+"""The number of hashes in a full tile."""
 HEIGHT: Final = 8
-"""Levels of the tree from one level of tiles to the next."""
+"""The number of tree levels between two levels of tiles."""
 _PATH: Final = re.compile(
     r"tile/(?P<level>entries|[0-9]|[1-5][0-9]|6[0-3])/"
     # Eighteen digits: more leaves than there can be.
@@ -25,9 +25,9 @@ class Tile:
     """A tile.
 
     Attributes:
-        level: Of tiles, from the leaves up; None for the entries.
-        number: Which of its level, from the left, from 0.
-        width: How many hashes or entries of it, 1 to 256.
+        level: Its level among tiles, counted from the leaves; None for a tile of entries.
+        number: Its position in that level, from 0.
+        width: The number of its hashes or entries, 1 to 256.
     """
 
     level: int | None
@@ -36,15 +36,15 @@ class Tile:
 
     @classmethod
     def parse(cls, path: str) -> "Tile | None":
-        """Read a path below the log's prefix; None when it names no tile, or not as it must."""
-        found = _PATH.fullmatch(path)
-        if found is None:
+        """Parses a path below the log's prefix; None unless it is a tile's canonical path."""
+        match = _PATH.fullmatch(path)
+        if match is None:
             return None
-        number = int(found["number"].replace("x", "").replace("/", ""))
-        width = int(found["width"] or WIDTH)
-        if number_path(number) != found["number"] or (found["width"] and width >= WIDTH):
+        number = int(match["number"].replace("x", "").replace("/", ""))
+        width = int(match["width"] or WIDTH)
+        if number_path(number) != match["number"] or (match["width"] and width >= WIDTH):
             return None
-        return cls(None if found["level"] == "entries" else int(found["level"]), number, width)
+        return cls(None if match["level"] == "entries" else int(match["level"]), number, width)
 
     @property
     def first(self) -> int:
@@ -52,12 +52,12 @@ class Tile:
         return WIDTH * self.number
 
     def within(self, size: int) -> bool:
-        """Whether a tree of so many leaves holds all of it."""
+        """Returns whether a tree of `size` leaves contains the whole tile."""
         return self.first + self.width <= size >> HEIGHT * (self.level or 0)
 
 
 def number_path(number: int) -> str:
-    """How a tile's number is written."""
+    """Returns a tile's number as it is written in a path."""
     digits = f"{number:d}"
     digits = digits.zfill(-(-len(digits) // 3) * 3)
     groups = [digits[start : start + 3] for start in range(0, len(digits), 3)]

@@ -1,4 +1,4 @@
-"""The port that serves tiles. Imported only by a node that has one: it brings an HTTP server."""
+"""The port that serves tiles. Only a node with tiles imports this, as it loads an HTTP server."""
 
 import asyncio
 import logging
@@ -17,8 +17,8 @@ from twinledger.node.tiles.answers import Tiles
 from twinledger.node.tiles.application import application
 from twinledger.node.tiles.listener import Listener, listen
 
-Shown = Callable[[], Sequence[Credential]]
-"""What this node shows now, the first being its newest."""
+Credentials = Callable[[], Sequence[Credential]]
+"""Returns the credentials that this node presents now, the newest first."""
 
 _REQUESTS_OF_A_CONNECTION: Final = 10_000
 _IDLE_S: Final = 20
@@ -31,24 +31,24 @@ _log.setLevel(logging.WARNING)
 
 
 class TileServer:
-    """Open from `open` until `run` is cancelled."""
+    """The HTTP server of tiles. It listens from `open` until `run` is cancelled."""
 
     def __init__(
         self,
         address: str,
         tiles: Tiles,
         authenticator: Authenticator,
-        shown: Shown | None,
+        credentials: Credentials | None,
         most_connections: int,
     ) -> None:
-        """`shown` is None where nothing is encrypted."""
+        """Prepares the server. `credentials` is None if nothing is encrypted."""
         self._address, self._most_connections = address, most_connections
         self._application: Any = application(tiles, authenticator)
-        self._shown = shown
+        self._credentials = credentials
         self._listener: Listener | None = None
 
     def open(self) -> None:
-        """Take the port.
+        """Opens the port.
 
         Raises:
             LedgerError: ADDRESS_IN_USE.
@@ -56,10 +56,10 @@ class TileServer:
         self._listener = listen(self._address, self._most_connections)
 
     async def run(self) -> None:
-        """Serve until cancelled."""
+        """Serves until cancelled."""
         stop = asyncio.Event()
         listener = self._listener or listen(self._address, self._most_connections)
-        config = _Config(listener, self._shown)
+        config = _Config(listener, self._credentials)
         serving = asyncio.create_task(
             serve(self._application, config, shutdown_trigger=stop.wait), name="tiles"
         )
@@ -70,17 +70,17 @@ class TileServer:
             await serving
 
     def close(self) -> None:
-        """Give the port back, if `run` has not."""
+        """Closes the port, unless `run` has already done so."""
         if self._listener is not None:
             self._listener.close()
 
 
 class _Config(Config):
-    """A server of one port that is open already, with what the node shows now."""
+    """Hypercorn's settings for one port that is already open, with the node's credentials."""
 
-    def __init__(self, listener: Listener, shown: Shown | None) -> None:
+    def __init__(self, listener: Listener, credentials: Credentials | None) -> None:
         super().__init__()
-        self._listener, self._shown = listener, shown
+        self._listener, self._credentials = listener, credentials
         self.accesslog, self.errorlog = None, _log
         self.alpn_protocols = ["http/1.1"]
         self.include_server_header = False
@@ -93,18 +93,18 @@ class _Config(Config):
 
     @property
     def ssl_enabled(self) -> bool:
-        return self._shown is not None
+        return self._credentials is not None
 
     def create_sockets(self) -> Sockets:
         mine: list[Any] = [self._listener]
         return Sockets(mine, [], []) if self.ssl_enabled else Sockets([], mine, [])
 
     def create_ssl_context(self) -> ssl.SSLContext | None:
-        return None if self._shown is None else shown_context(self._shown)
+        return None if self._credentials is None else rotating_context(self._credentials)
 
 
-def shown_context(shown: Shown) -> ssl.SSLContext:
-    """A context that shows at each handshake what the node shows then: certificates change."""
+def rotating_context(credentials: Credentials) -> ssl.SSLContext:
+    """Returns a TLS context that presents the node's current certificate at each handshake."""
     current = list[Any]()
 
     def choose(
@@ -113,13 +113,13 @@ def shown_context(shown: Shown) -> ssl.SSLContext:
         connection.context = newest()
 
     def newest() -> ssl.SSLContext:
-        credential = shown()[0]
+        credential = credentials()[0]
         if not current or current[0] != credential:
             current[:] = [credential, _context(credential)]
-        found: ssl.SSLContext = current[1]
-        return found
+        newest_context: ssl.SSLContext = current[1]
+        return newest_context
 
-    context = _context(shown()[0])
+    context = _context(credentials()[0])
     context.sni_callback = choose
     return context
 
@@ -128,11 +128,11 @@ def _context(credential: Credential) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols(["http/1.1"])
-    # Python takes keys from files only. This one is in memory: a sealed key never gets to a disk.
-    place = os.memfd_create("transport")
+    # Python loads keys only from files. Use one in memory: a sealed key must not reach a disk.
+    memory_file = os.memfd_create("transport")
     try:
-        os.write(place, credential.key + b"\n" + to_pem(credential.certificate))
-        context.load_cert_chain(f"/proc/self/fd/{place}")
+        os.write(memory_file, credential.key + b"\n" + to_pem(credential.certificate))
+        context.load_cert_chain(f"/proc/self/fd/{memory_file}")
     finally:
-        os.close(place)
+        os.close(memory_file)
     return context

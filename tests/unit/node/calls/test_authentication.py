@@ -1,4 +1,4 @@
-"""Who is let in at the authenticator, by validity, revocation, key and rate, and who is looked at again."""
+"""Admitting callers by validity, revocation, key and rate, and checking them again later."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
@@ -15,7 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import METADATA_KEY, make_token
 from twinledger.ledger.roles import Role
-from twinledger.node.calls.authentication import Caller, Authenticator
+from twinledger.node.calls.authentication import Authenticator, Caller
 from twinledger.node.calls.methods import Audience
 from twinledger.node.calls.rates import Rates
 from twinledger.node.clock import Clock

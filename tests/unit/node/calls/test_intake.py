@@ -13,7 +13,7 @@ from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from twinledger.consortium.storing import bury_member
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import Intake, FairShares, OpenCall, Sender
+from twinledger.node.calls.intake import FairShares, Intake, OpenCall, Sender
 from twinledger.node.serving import Ports
 
 FOR_EVER_S = 1e6

@@ -70,7 +70,7 @@ def test_whoever_made_a_call_stays_however_many_strangers_come_from_the_same_add
 
 def test_a_port_full_of_known_clients_still_lets_newcomers_make_their_first_call():
     known = [connection(each, bytes([each])) for each in range(PORT.calm + 5)]
-    newcomers = connections(PORT.for_strangers, first=100)
+    newcomers = connections(PORT.for_unauthenticated, first=100)
     assert surplus([*known, *newcomers], peers(known), PORT) == []
 
 

@@ -31,7 +31,7 @@ from twinledger.ledger.heads.cosignature import cosign
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.trees.state_proof import End, StateProof
-from twinledger.node.calls.authentication import Caller, Authenticator
+from twinledger.node.calls.authentication import Authenticator, Caller
 from twinledger.node.calls.methods import Audience
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.clock import Clock

@@ -149,9 +149,9 @@ async def test_the_cursor_moves_on_past_blocks_without_updates(chain: Chain) -> 
 async def test_what_is_kept_of_blocks_is_bounded_by_bytes(
     chain: Chain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(updates, "_KEPT_BYTES", 10_000)
+    monkeypatch.setattr(updates, "_CACHE_BYTES", 10_000)
     kept = Updates(chain.stores.chain)
     for height in range(1, 101):
         assert kept.of_block(height) == kept.of_block(height)
-        assert kept._kept_bytes <= 10_000
-    assert kept._kept
+        assert kept._cache_bytes <= 10_000
+    assert kept._cache
