@@ -35,16 +35,18 @@ class NodeRecord(google.protobuf.message.Message):
     client_address: builtins.str
     """Where clients reach it, host:port."""
     voter: builtins.bool
-    """True when it takes part in ordering."""
+    """True when it is a voter in consensus."""
     witness_key: builtins.bytes
     """The Ed25519 key it cosigns heads with, 32 bytes."""
     log_key: builtins.bytes
-    """The Ed25519 key of the log's own line under a head it serves, 32 bytes."""
+    """The Ed25519 key with which it signs, as the log, the heads that it serves; 32 bytes."""
     disqualified: builtins.bool
-    """True when its witness key was convicted of signing two histories: it cosigns nothing that counts."""
+    """True when its witness key was convicted of signing two histories. Its cosignatures do not
+    count.
+    """
     @property
     def certificates(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.governance_pb2.NodeCertificate]:
-        """What it may show when it is connected to, one or two, the newest last."""
+        """The transport certificates that it may present, one or two, the newest last."""
 
     def __init__(
         self,
@@ -103,7 +105,7 @@ class IdentityRecord(google.protobuf.message.Message):
     public_key: builtins.bytes
     """Its Ed25519 public key, 32 bytes."""
     role: twinledger.v1.operation_pb2.Role.ValueType
-    """What it may do."""
+    """Its role."""
     revoked: builtins.bool
     """True when it was revoked."""
     valid_from_us: builtins.int
@@ -189,7 +191,7 @@ class ListProposalsRequest(google.protobuf.message.Message):
     PAGE_SIZE_FIELD_NUMBER: builtins.int
     BEFORE_NUMBER_FIELD_NUMBER: builtins.int
     page_size: builtins.int
-    """At most this many, 1 to 1,000. 0 reads as 100."""
+    """At most this many, 1 to 1,000. 0 means 100."""
     before_number: builtins.int
     """Continue below this number. 0: from the newest."""
     def __init__(
@@ -213,11 +215,11 @@ class ListProposalsResponse(google.protobuf.message.Message):
     HEIGHT_FIELD_NUMBER: builtins.int
     BLOCK_TIME_US_FIELD_NUMBER: builtins.int
     next_before_number: builtins.int
-    """Ask on with this; 0 when there are no more."""
+    """The before_number for the next page; 0 when there are no more."""
     height: builtins.int
     """The height it was read at."""
     block_time_us: builtins.int
-    """The block time at that height; what has expired by then can no longer be voted on."""
+    """The block time at that height. Proposals that have expired by then can no longer be voted on."""
     @property
     def proposals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ProposalRecord]:
         """The proposals, numbers descending."""
@@ -245,7 +247,7 @@ class ProposalRecord(google.protobuf.message.Message):
     number: builtins.int
     """Its number."""
     record: builtins.bytes
-    """The canonical value at the state's key of it."""
+    """The canonical value of the proposal in the state."""
     def __init__(
         self,
         *,
@@ -268,7 +270,7 @@ class ListIdentitiesRequest(google.protobuf.message.Message):
     member: builtins.str
     """Only this member's. Empty: all."""
     page_size: builtins.int
-    """At most this many, 1 to 1,000. 0 reads as 100."""
+    """At most this many, 1 to 1,000. 0 means 100."""
     after_identity: builtins.str
     """Continue after this identity. Empty: from the first."""
     def __init__(
@@ -292,7 +294,7 @@ class ListIdentitiesResponse(google.protobuf.message.Message):
     NEXT_AFTER_IDENTITY_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     next_after_identity: builtins.str
-    """Ask on with this; empty when there are no more."""
+    """The after_identity for the next page; empty when there are no more."""
     height: builtins.int
     """The height it was read at."""
     @property

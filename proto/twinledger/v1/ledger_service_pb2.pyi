@@ -27,11 +27,11 @@ class _WaitFor:
 class _WaitForEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_WaitFor.ValueType], builtins.type):
     DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
     WAIT_FOR_UNSPECIFIED: _WaitFor.ValueType  # 0
-    """Reads as COMMITTED."""
+    """The same as COMMITTED."""
     WAIT_FOR_NONE: _WaitFor.ValueType  # 1
-    """Returns as soon as the node has taken charge of the transaction."""
+    """Returns as soon as the node has accepted the transaction."""
     WAIT_FOR_COMMITTED: _WaitFor.ValueType  # 2
-    """Returns when the transaction stands in an executed block."""
+    """Returns when the transaction is in an executed block."""
     WAIT_FOR_CERTIFIED: _WaitFor.ValueType  # 3
     """Returns when a quorum of the members has signed a head above the transaction's block."""
 
@@ -39,11 +39,11 @@ class WaitFor(_WaitFor, metaclass=_WaitForEnumTypeWrapper):
     """How long a submission waits."""
 
 WAIT_FOR_UNSPECIFIED: WaitFor.ValueType  # 0
-"""Reads as COMMITTED."""
+"""The same as COMMITTED."""
 WAIT_FOR_NONE: WaitFor.ValueType  # 1
-"""Returns as soon as the node has taken charge of the transaction."""
+"""Returns as soon as the node has accepted the transaction."""
 WAIT_FOR_COMMITTED: WaitFor.ValueType  # 2
-"""Returns when the transaction stands in an executed block."""
+"""Returns when the transaction is in an executed block."""
 WAIT_FOR_CERTIFIED: WaitFor.ValueType  # 3
 """Returns when a quorum of the members has signed a head above the transaction's block."""
 global___WaitFor = WaitFor
@@ -70,8 +70,8 @@ class _StageEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumType
     """COMMITTED, under a head that a quorum of the members signed: it can never be undone."""
 
 class Stage(_Stage, metaclass=_StageEnumTypeWrapper):
-    """Where a transaction stands. The only moves: UNKNOWN to PENDING to COMMITTED to CERTIFIED, or from
-    PENDING to REJECTED, and from UNKNOWN or PENDING to EXPIRED.
+    """The stage of a transaction. The only transitions are UNKNOWN to PENDING to COMMITTED to
+    CERTIFIED, PENDING to REJECTED, and UNKNOWN or PENDING to EXPIRED.
     """
 
 STAGE_UNSPECIFIED: Stage.ValueType  # 0
@@ -92,7 +92,7 @@ global___Stage = Stage
 
 @typing.final
 class TransactionStatus(google.protobuf.message.Message):
-    """What is known of a transaction."""
+    """The status of a transaction."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -102,7 +102,7 @@ class TransactionStatus(google.protobuf.message.Message):
     transaction_id: builtins.bytes
     """Its id, 32 bytes."""
     stage: global___Stage.ValueType
-    """Where it stands."""
+    """Its stage."""
     @property
     def receipt(self) -> twinledger.v1.block_pb2.Receipt:
         """Present when COMMITTED, CERTIFIED or REJECTED."""
@@ -164,7 +164,7 @@ class SubmitResult(google.protobuf.message.Message):
     """Position among all transactions sent in this call, from 0."""
     @property
     def status(self) -> global___TransactionStatus:
-        """The transaction was taken; where it stands."""
+        """The transaction was accepted; this is its status."""
 
     @property
     def error(self) -> global___Error:
@@ -214,7 +214,7 @@ class SubmitResponse(google.protobuf.message.Message):
     STATUS_FIELD_NUMBER: builtins.int
     @property
     def status(self) -> global___TransactionStatus:
-        """Where the transaction stands."""
+        """The transaction's status."""
 
     def __init__(
         self,
@@ -334,14 +334,14 @@ global___GetTransactionRequest = GetTransactionRequest
 
 @typing.final
 class GetTransactionResponse(google.protobuf.message.Message):
-    """What is known of a transaction."""
+    """The status of a transaction."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     STATUS_FIELD_NUMBER: builtins.int
     @property
     def status(self) -> global___TransactionStatus:
-        """Where it stands."""
+        """The status."""
 
     def __init__(
         self,
@@ -480,7 +480,7 @@ class GetHeadResponse(google.protobuf.message.Message):
     as a signed note (docs/formats). Empty while there is none.
     """
     certified_height: builtins.int
-    """The height that certificate is of; below `height` while certification follows."""
+    """The height of that certificate; below `height` while certification lags behind."""
     def __init__(
         self,
         *,
@@ -509,7 +509,7 @@ global___ListEvidenceRequest = ListEvidenceRequest
 
 @typing.final
 class ListEvidenceResponse(google.protobuf.message.Message):
-    """All evidence this node has: what it found itself, and what the ledger has executed."""
+    """All evidence that this node has: found by itself, or executed on the ledger."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -529,7 +529,7 @@ global___ListEvidenceResponse = ListEvidenceResponse
 
 @typing.final
 class Evidence(google.protobuf.message.Message):
-    """What convicts one witness."""
+    """The evidence against one witness."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -544,8 +544,8 @@ class Evidence(google.protobuf.message.Message):
     content: builtins.bytes
     """The two heads, and the path that proves them inconsistent: canonical bytes (docs/formats)."""
     disqualified_height: builtins.int
-    """The block that disqualified the key. Absent: nobody has submitted it yet, or the key was no
-    witness's any more.
+    """The block that disqualified the key. Absent if nobody has submitted the evidence yet, or if the
+    key no longer belonged to a witness.
     """
     def __init__(
         self,
@@ -615,9 +615,9 @@ class TwinClaim(google.protobuf.message.Message):
     twin_id: builtins.str
     """The twin."""
     height: builtins.int
-    """After the block of this height; without it, of the newest certified one."""
+    """The state after this height. Absent: after the newest certified block."""
     readable: builtins.bool
-    """As much of it as the caller may read, when that is not all: the claim is then of kind parts."""
+    """If the caller may not read all of it, prove the readable parts, as a claim of kind parts."""
     def __init__(
         self,
         *,
@@ -645,7 +645,7 @@ class PropertyClaim(google.protobuf.message.Message):
     key: builtins.str
     """"reported/PATH", "desired/PATH" or "relationship/NAME/TARGET"."""
     height: builtins.int
-    """After the block of this height; without it, of the newest certified one."""
+    """The state after this height. Absent: after the newest certified block."""
     def __init__(
         self,
         *,
@@ -670,7 +670,7 @@ class AbsentClaim(google.protobuf.message.Message):
     twin_id: builtins.str
     """The twin."""
     height: builtins.int
-    """After the block of this height; without it, of the newest certified one."""
+    """The state after this height. Absent: after the newest certified block."""
     def __init__(
         self,
         *,
@@ -694,7 +694,7 @@ class HistoryClaim(google.protobuf.message.Message):
     twin_id: builtins.str
     """The twin."""
     height: builtins.int
-    """After the block of this height; without it, of the newest certified one."""
+    """The state after this height. Absent: after the newest certified block."""
     def __init__(
         self,
         *,
@@ -737,7 +737,7 @@ global___SilenceClaim = SilenceClaim
 
 @typing.final
 class TransactionClaim(google.protobuf.message.Message):
-    """What became of a transaction."""
+    """The outcome of a transaction."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -773,14 +773,14 @@ global___BlockClaim = BlockClaim
 
 @typing.final
 class StateClaim(google.protobuf.message.Message):
-    """What keys of the state have, or that they have nothing."""
+    """The values of state keys, or their absence."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     KEYS_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     height: builtins.int
-    """After the block of this height; without it, of the newest certified one."""
+    """The state after this height. Absent: after the newest certified block."""
     @property
     def keys(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
         """The keys (docs/formats, "State"), at most 1,000."""
@@ -806,7 +806,7 @@ class PartsClaim(google.protobuf.message.Message):
     TWINS_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     height: builtins.int
-    """After the block of this height; without it, of the newest certified one."""
+    """The state after this height. Absent: after the newest certified block."""
     @property
     def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinPart]:
         """The twins, at most 1,000."""
@@ -835,7 +835,7 @@ class TwinPart(google.protobuf.message.Message):
     """The twin."""
     @property
     def keys(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
-        """Keys of its tree, as in PropertyClaim; what is not there is left out."""
+        """Keys of its tree, as in PropertyClaim. Missing keys are left out."""
 
     def __init__(
         self,
@@ -861,7 +861,7 @@ class UpdatesClaim(google.protobuf.message.Message):
     after_version: builtins.int
     """Only updates with a greater version than this."""
     page_size: builtins.int
-    """At most this many, 1 to 1,000. 0 reads as 100."""
+    """At most this many, 1 to 1,000. 0 means 100."""
     def __init__(
         self,
         *,
@@ -885,7 +885,7 @@ class BlockTransactionsClaim(google.protobuf.message.Message):
     """The block."""
     @property
     def indexes(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
-        """Their places in it, from 0; those that the caller may not read are left out."""
+        """Their positions in it, from 0. Those that the caller may not read are left out."""
 
     def __init__(
         self,
@@ -923,16 +923,16 @@ class ProveRequest(google.protobuf.message.Message):
     trusted_size: builtins.int
     """The size of the head that the proof begins at, which the verifier trusts; 0 begins at genesis."""
     under_size: builtins.int
-    """Not 0: the claim alone, under the head of this size, which the caller keeps."""
+    """If not 0, return the claim alone, under the head of this size, which the caller keeps."""
     min_height: builtins.int
     """Wait until this height is certified, at most three seconds. 0: answer at once."""
     settled: builtins.bool
-    """First wait, at most three seconds, until what this node has executed by now is certified. If it
-    is not by then, the answer has `uncertified_height`.
+    """First wait, at most three seconds, until all that this node has executed so far is certified.
+    If it is not, the answer has `uncertified_height`.
     """
     with_head: builtins.bool
-    """The proof of the newest head, from `trusted_size` on, and beside it the claim under that head: a
-    client that keeps a head learns the next one with its answer. `under_size` is not looked at.
+    """Return the proof of the newest head, starting at `trusted_size`, together with the claim under
+    that head. So a client learns the next head with its answer. `under_size` is ignored.
     """
     @property
     def head(self) -> global___HeadClaim:
@@ -960,7 +960,7 @@ class ProveRequest(google.protobuf.message.Message):
 
     @property
     def transaction(self) -> global___TransactionClaim:
-        """What became of a transaction."""
+        """The outcome of a transaction."""
 
     @property
     def block(self) -> global___BlockClaim:
@@ -1021,12 +1021,12 @@ class ProveResponse(google.protobuf.message.Message):
     bundle: builtins.bytes
     """The bundle (docs/formats), at most 16 MiB; empty when the claim alone was asked for."""
     claim: builtins.bytes
-    """The claim's canonical value, as in a bundle; empty when a bundle was asked for. Beside a head it is
-    also empty when it is refused: asked for alone, the call says why.
+    """The claim's canonical value, as in a bundle; empty when a bundle was requested. With
+    `with_head` it is also empty if the claim was refused; request it alone to learn why.
     """
     uncertified_height: builtins.int
-    """The height that this node has executed, when it waited some seconds in vain for that to be
-    certified: what is proven is old. 0 when it is new.
+    """The height that this node has executed, if it was not certified within some seconds, so that
+    the proof is of an older state. 0 when the proof is current.
     """
     def __init__(
         self,

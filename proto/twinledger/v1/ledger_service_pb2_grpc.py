@@ -107,14 +107,14 @@ class LedgerServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def SubmitStream(self, request_iterator, context):
-        """Submits without end; results come back as they are known, in any order.
+        """Submits an endless stream. Results return as they become known, in any order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetTransaction(self, request, context):
-        """Tells what is known of a transaction.
+        """Returns the status of a transaction.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -142,15 +142,15 @@ class LedgerServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ListEvidence(self, request, context):
-        """What convicts witnesses of signing two histories.
+        """The evidence against witnesses that signed two histories.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def Prove(self, request, context):
-        """Proves a claim in one file that anyone verifies offline, under the newest certified head; or
-        the claim alone, to a client that keeps a head. It tells nobody more than plain reads would.
+        """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
+        client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -39,13 +39,13 @@ class LedgerServiceStub:
         twinledger.v1.ledger_service_pb2.SubmitStreamRequest,
         twinledger.v1.ledger_service_pb2.SubmitStreamResponse,
     ]
-    """Submits without end; results come back as they are known, in any order."""
+    """Submits an endless stream. Results return as they become known, in any order."""
 
     GetTransaction: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.GetTransactionRequest,
         twinledger.v1.ledger_service_pb2.GetTransactionResponse,
     ]
-    """Tells what is known of a transaction."""
+    """Returns the status of a transaction."""
 
     GetBlock: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.GetBlockRequest,
@@ -69,14 +69,14 @@ class LedgerServiceStub:
         twinledger.v1.ledger_service_pb2.ListEvidenceRequest,
         twinledger.v1.ledger_service_pb2.ListEvidenceResponse,
     ]
-    """What convicts witnesses of signing two histories."""
+    """The evidence against witnesses that signed two histories."""
 
     Prove: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.ProveRequest,
         twinledger.v1.ledger_service_pb2.ProveResponse,
     ]
-    """Proves a claim in one file that anyone verifies offline, under the newest certified head; or
-    the claim alone, to a client that keeps a head. It tells nobody more than plain reads would.
+    """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
+    client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
     """
 
     GetReadHeight: grpc.UnaryUnaryMultiCallable[
@@ -108,13 +108,13 @@ class LedgerServiceAsyncStub:
         twinledger.v1.ledger_service_pb2.SubmitStreamRequest,
         twinledger.v1.ledger_service_pb2.SubmitStreamResponse,
     ]
-    """Submits without end; results come back as they are known, in any order."""
+    """Submits an endless stream. Results return as they become known, in any order."""
 
     GetTransaction: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.GetTransactionRequest,
         twinledger.v1.ledger_service_pb2.GetTransactionResponse,
     ]
-    """Tells what is known of a transaction."""
+    """Returns the status of a transaction."""
 
     GetBlock: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.GetBlockRequest,
@@ -138,14 +138,14 @@ class LedgerServiceAsyncStub:
         twinledger.v1.ledger_service_pb2.ListEvidenceRequest,
         twinledger.v1.ledger_service_pb2.ListEvidenceResponse,
     ]
-    """What convicts witnesses of signing two histories."""
+    """The evidence against witnesses that signed two histories."""
 
     Prove: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.ProveRequest,
         twinledger.v1.ledger_service_pb2.ProveResponse,
     ]
-    """Proves a claim in one file that anyone verifies offline, under the newest certified head; or
-    the claim alone, to a client that keeps a head. It tells nobody more than plain reads would.
+    """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
+    client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
     """
 
     GetReadHeight: grpc.aio.UnaryUnaryMultiCallable[
@@ -183,7 +183,7 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
         request_iterator: _MaybeAsyncIterator[twinledger.v1.ledger_service_pb2.SubmitStreamRequest],
         context: _ServicerContext,
     ) -> typing.Union[collections.abc.Iterator[twinledger.v1.ledger_service_pb2.SubmitStreamResponse], collections.abc.AsyncIterator[twinledger.v1.ledger_service_pb2.SubmitStreamResponse]]:
-        """Submits without end; results come back as they are known, in any order."""
+        """Submits an endless stream. Results return as they become known, in any order."""
 
     @abc.abstractmethod
     def GetTransaction(
@@ -191,7 +191,7 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.ledger_service_pb2.GetTransactionRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.ledger_service_pb2.GetTransactionResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.GetTransactionResponse]]:
-        """Tells what is known of a transaction."""
+        """Returns the status of a transaction."""
 
     @abc.abstractmethod
     def GetBlock(
@@ -223,7 +223,7 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.ledger_service_pb2.ListEvidenceRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.ledger_service_pb2.ListEvidenceResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.ListEvidenceResponse]]:
-        """What convicts witnesses of signing two histories."""
+        """The evidence against witnesses that signed two histories."""
 
     @abc.abstractmethod
     def Prove(
@@ -231,8 +231,8 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.ledger_service_pb2.ProveRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.ledger_service_pb2.ProveResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.ProveResponse]]:
-        """Proves a claim in one file that anyone verifies offline, under the newest certified head; or
-        the claim alone, to a client that keeps a head. It tells nobody more than plain reads would.
+        """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
+        client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
         """
 
     @abc.abstractmethod

@@ -39,7 +39,7 @@ class _NodeRoleEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumT
     """Receives the log without a vote."""
 
 class NodeRole(_NodeRole, metaclass=_NodeRoleEnumTypeWrapper):
-    """What a node is in the ordering protocol."""
+    """A node's role in consensus."""
 
 NODE_ROLE_UNSPECIFIED: NodeRole.ValueType  # 0
 """Not known yet."""
@@ -76,7 +76,7 @@ class PeerStatus(google.protobuf.message.Message):
     match_height: builtins.int
     """The last height known to be on its disk; 0 unless this node leads."""
     clock_ahead_us: builtins.int
-    """How far its clock is ahead of the time, in microseconds; absent while that is not known."""
+    """How far its clock is ahead of the agreed time, in microseconds; absent while unknown."""
     round_trip_us: builtins.int
     """How many microseconds a message takes to it and back; absent while that is not known."""
     def __init__(
@@ -100,7 +100,7 @@ global___PeerStatus = PeerStatus
 
 @typing.final
 class BackupRequest(google.protobuf.message.Message):
-    """Asks for a backup, or for what came since another."""
+    """Asks for a full or incremental backup."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -109,7 +109,7 @@ class BackupRequest(google.protobuf.message.Message):
     after_height: builtins.int
     """The last height that the caller has; 0 for none."""
     snapshot_id: builtins.bytes
-    """The newest snapshot that the caller has whole; empty for none."""
+    """The newest snapshot that the caller has completely; empty for none."""
     def __init__(
         self,
         *,
@@ -139,11 +139,13 @@ class BackupResponse(google.protobuf.message.Message):
     manifest: builtins.bytes
     """A snapshot's manifest, when the log does not begin at genesis."""
     chunk: builtins.bytes
-    """A chunk of the snapshot, in order; not one that the caller's newest snapshot has as well."""
+    """The next chunk of the snapshot. Chunks that the caller's newest snapshot also has are
+    skipped.
+    """
     blocks: builtins.bytes
     """Log entries, ascending, each a record as in a snapshot's chunk."""
     height: builtins.int
-    """The last part: up to which height the backup goes."""
+    """The last part: the height at which the backup ends."""
     def __init__(
         self,
         *,
@@ -162,7 +164,7 @@ global___BackupResponse = BackupResponse
 
 @typing.final
 class CertificateValidity(google.protobuf.message.Message):
-    """Until when a node's newest certificate counts."""
+    """The expiry of a node's newest transport certificate."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -174,7 +176,7 @@ class CertificateValidity(google.protobuf.message.Message):
     valid_until_us: builtins.int
     """Microseconds since 1970."""
     days_left: builtins.int
-    """Whole days from now, rounded up; 0 or less when it is over."""
+    """Whole days from now, rounded up; 0 or less once it has expired."""
     def __init__(
         self,
         *,
@@ -237,7 +239,7 @@ class GetStatusResponse(google.protobuf.message.Message):
     chain_id: builtins.bytes
     """The chain's id, 32 bytes."""
     role: global___NodeRole.ValueType
-    """What it is in the ordering protocol."""
+    """Its role in consensus."""
     term: builtins.int
     """The current term."""
     leader_id: builtins.str
@@ -257,9 +259,9 @@ class GetStatusResponse(google.protobuf.message.Message):
     pool_bytes: builtins.int
     """Bytes waiting here."""
     pool_capacity: builtins.int
-    """The most transactions the pool takes."""
+    """The most transactions that the pool holds."""
     disk_free_bytes: builtins.int
-    """Free space where the data lies, bytes."""
+    """Free space on the disk of the data folder, bytes."""
     uptime_us: builtins.int
     """Time since the process started, microseconds."""
     version: builtins.str
@@ -267,14 +269,14 @@ class GetStatusResponse(google.protobuf.message.Message):
     certified_height: builtins.int
     """The height of the newest certificate; absent while there is none."""
     certified_at_s: builtins.int
-    """When the witnesses of that certificate signed, the oldest of them; seconds since 1970."""
+    """The time of that certificate's oldest cosignature; seconds since 1970."""
     signed_height: builtins.int
     """The height of the newest head that this node signed; absent when it signed none."""
     evidence_count: builtins.int
     """How many witnesses are convicted of signing two histories; see LedgerService.ListEvidence."""
     clock_ahead_us: builtins.int
-    """How far this machine's clock is ahead of the time, which is the median of the clocks of the nodes
-    that are connected; microseconds.
+    """How far this machine's clock is ahead of the agreed time, which is the median of the clocks of
+    the connected nodes; microseconds.
     """
     @property
     def peers(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PeerStatus]:
@@ -282,11 +284,11 @@ class GetStatusResponse(google.protobuf.message.Message):
 
     @property
     def warnings(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
-        """What the operator should know now, a sentence each."""
+        """Current warnings for the operator, one sentence each."""
 
     @property
     def certificates(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___CertificateValidity]:
-        """Until when the nodes' certificates count, in the order of the nodes' ids."""
+        """The expiry of the nodes' transport certificates, ordered by node id."""
 
     @property
     def shut_out(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
@@ -340,10 +342,10 @@ class TransferLeadershipRequest(google.protobuf.message.Message):
     TO_FIELD_NUMBER: builtins.int
     CALL_FIELD_NUMBER: builtins.int
     to: builtins.str
-    """The node that shall lead; empty for the one that is furthest."""
+    """The node that shall lead; empty for the one with the longest log."""
     call: builtins.bool
-    """Call for another leader than the one that this node follows; it goes when a majority of those
-    who order call. The call stands for a minute, or until another leads.
+    """Call for the replacement of the current leader, which happens when a majority of the voters
+    call for it. The call lasts for a minute, or until another node leads.
     """
     def __init__(
         self,
@@ -357,7 +359,7 @@ global___TransferLeadershipRequest = TransferLeadershipRequest
 
 @typing.final
 class TransferLeadershipResponse(google.protobuf.message.Message):
-    """Who leads, and who calls for another."""
+    """The leader, and the nodes that call for another."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -385,13 +387,13 @@ global___TransferLeadershipResponse = TransferLeadershipResponse
 
 @typing.final
 class DrainRequest(google.protobuf.message.Message):
-    """Asks a node to take no more writes."""
+    """Asks a node to stop accepting writes."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     UNDO_FIELD_NUMBER: builtins.int
     undo: builtins.bool
-    """Take writes again instead."""
+    """Accept writes again instead."""
     def __init__(
         self,
         *,
@@ -403,14 +405,14 @@ global___DrainRequest = DrainRequest
 
 @typing.final
 class DrainResponse(google.protobuf.message.Message):
-    """How far a node is with its draining."""
+    """The progress of draining a node."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     WAITS_FOR_FIELD_NUMBER: builtins.int
     @property
     def waits_for(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
-        """What is still to wait for before it may be stopped, a sentence each; none when that is safe."""
+        """The reasons why the node may not be stopped yet, one sentence each; none when it is safe."""
 
     def __init__(
         self,
@@ -432,7 +434,7 @@ class ShutOutRequest(google.protobuf.message.Message):
     member: builtins.str
     """The member's name."""
     undo: builtins.bool
-    """Hear and call its nodes again instead."""
+    """Resume the traffic with its nodes instead."""
     def __init__(
         self,
         *,
@@ -445,7 +447,7 @@ global___ShutOutRequest = ShutOutRequest
 
 @typing.final
 class ShutOutResponse(google.protobuf.message.Message):
-    """Whom a node shuts out."""
+    """The members that a node shuts out."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -457,7 +459,7 @@ class ShutOutResponse(google.protobuf.message.Message):
 
     @property
     def warnings(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
-        """What that means for this node, a sentence each."""
+        """The consequences for this node, one sentence each."""
 
     def __init__(
         self,

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class OperatorServiceStub(object):
-    """Tells how this node is, keeps its chain, and takes it out of service and back.
+    """Reports this node's status, backs up its chain, and takes it out of service and back in.
     """
 
     def __init__(self, channel):
@@ -63,7 +63,7 @@ class OperatorServiceStub(object):
 
 
 class OperatorServiceServicer(object):
-    """Tells how this node is, keeps its chain, and takes it out of service and back.
+    """Reports this node's status, backs up its chain, and takes it out of service and back in.
     """
 
     def GetStatus(self, request, context):
@@ -74,31 +74,31 @@ class OperatorServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def TransferLeadership(self, request, context):
-        """Hands leadership from this node to another, and answers when that leads; or calls for another
-        leader than the one that this node follows, and answers who else does.
+        """Hands leadership from this node to another, and answers once that one leads. Or calls for the
+        replacement of the current leader, and answers with the nodes that call for it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def Drain(self, request, context):
-        """Prepares this node for being stopped, or takes that back. Asked again, it tells how far it is.
+        """Prepares this node for being stopped, or undoes that. Repeating the call reports the progress.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ShutOut(self, request, context):
-        """Has this node neither hear nor call the nodes of one member, at once and without the ledger, or
-        takes that back. It lasts over restarts, until the ledger has removed the member.
+        """Stops all traffic with the nodes of one member, at once and without the ledger, or undoes that.
+        It lasts across restarts, until the ledger has removed the member.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def Backup(self, request, context):
-        """The chain in parts to be kept, up to what is committed when the call begins: never a right to
-        vote or sign. Refused with OVERLOADED while others are being sent.
+        """The chain in parts, up to the height that is committed when the call begins. A backup never
+        includes the right to vote or sign. Refused with OVERLOADED while others are being sent.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -141,7 +141,7 @@ def add_OperatorServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class OperatorService(object):
-    """Tells how this node is, keeps its chain, and takes it out of service and back.
+    """Reports this node's status, backs up its chain, and takes it out of service and back in.
     """
 
     @staticmethod

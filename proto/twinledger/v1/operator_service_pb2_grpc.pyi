@@ -18,7 +18,7 @@ class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type:
     ...
 
 class OperatorServiceStub:
-    """Tells how this node is, keeps its chain, and takes it out of service and back."""
+    """Reports this node's status, backs up its chain, and takes it out of service and back in."""
 
     def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
     GetStatus: grpc.UnaryUnaryMultiCallable[
@@ -31,34 +31,34 @@ class OperatorServiceStub:
         twinledger.v1.operator_service_pb2.TransferLeadershipRequest,
         twinledger.v1.operator_service_pb2.TransferLeadershipResponse,
     ]
-    """Hands leadership from this node to another, and answers when that leads; or calls for another
-    leader than the one that this node follows, and answers who else does.
+    """Hands leadership from this node to another, and answers once that one leads. Or calls for the
+    replacement of the current leader, and answers with the nodes that call for it.
     """
 
     Drain: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.operator_service_pb2.DrainRequest,
         twinledger.v1.operator_service_pb2.DrainResponse,
     ]
-    """Prepares this node for being stopped, or takes that back. Asked again, it tells how far it is."""
+    """Prepares this node for being stopped, or undoes that. Repeating the call reports the progress."""
 
     ShutOut: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.operator_service_pb2.ShutOutRequest,
         twinledger.v1.operator_service_pb2.ShutOutResponse,
     ]
-    """Has this node neither hear nor call the nodes of one member, at once and without the ledger, or
-    takes that back. It lasts over restarts, until the ledger has removed the member.
+    """Stops all traffic with the nodes of one member, at once and without the ledger, or undoes that.
+    It lasts across restarts, until the ledger has removed the member.
     """
 
     Backup: grpc.UnaryStreamMultiCallable[
         twinledger.v1.operator_service_pb2.BackupRequest,
         twinledger.v1.operator_service_pb2.BackupResponse,
     ]
-    """The chain in parts to be kept, up to what is committed when the call begins: never a right to
-    vote or sign. Refused with OVERLOADED while others are being sent.
+    """The chain in parts, up to the height that is committed when the call begins. A backup never
+    includes the right to vote or sign. Refused with OVERLOADED while others are being sent.
     """
 
 class OperatorServiceAsyncStub:
-    """Tells how this node is, keeps its chain, and takes it out of service and back."""
+    """Reports this node's status, backs up its chain, and takes it out of service and back in."""
 
     GetStatus: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.operator_service_pb2.GetStatusRequest,
@@ -70,34 +70,34 @@ class OperatorServiceAsyncStub:
         twinledger.v1.operator_service_pb2.TransferLeadershipRequest,
         twinledger.v1.operator_service_pb2.TransferLeadershipResponse,
     ]
-    """Hands leadership from this node to another, and answers when that leads; or calls for another
-    leader than the one that this node follows, and answers who else does.
+    """Hands leadership from this node to another, and answers once that one leads. Or calls for the
+    replacement of the current leader, and answers with the nodes that call for it.
     """
 
     Drain: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.operator_service_pb2.DrainRequest,
         twinledger.v1.operator_service_pb2.DrainResponse,
     ]
-    """Prepares this node for being stopped, or takes that back. Asked again, it tells how far it is."""
+    """Prepares this node for being stopped, or undoes that. Repeating the call reports the progress."""
 
     ShutOut: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.operator_service_pb2.ShutOutRequest,
         twinledger.v1.operator_service_pb2.ShutOutResponse,
     ]
-    """Has this node neither hear nor call the nodes of one member, at once and without the ledger, or
-    takes that back. It lasts over restarts, until the ledger has removed the member.
+    """Stops all traffic with the nodes of one member, at once and without the ledger, or undoes that.
+    It lasts across restarts, until the ledger has removed the member.
     """
 
     Backup: grpc.aio.UnaryStreamMultiCallable[
         twinledger.v1.operator_service_pb2.BackupRequest,
         twinledger.v1.operator_service_pb2.BackupResponse,
     ]
-    """The chain in parts to be kept, up to what is committed when the call begins: never a right to
-    vote or sign. Refused with OVERLOADED while others are being sent.
+    """The chain in parts, up to the height that is committed when the call begins. A backup never
+    includes the right to vote or sign. Refused with OVERLOADED while others are being sent.
     """
 
 class OperatorServiceServicer(metaclass=abc.ABCMeta):
-    """Tells how this node is, keeps its chain, and takes it out of service and back."""
+    """Reports this node's status, backs up its chain, and takes it out of service and back in."""
 
     @abc.abstractmethod
     def GetStatus(
@@ -113,8 +113,8 @@ class OperatorServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.operator_service_pb2.TransferLeadershipRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.operator_service_pb2.TransferLeadershipResponse, collections.abc.Awaitable[twinledger.v1.operator_service_pb2.TransferLeadershipResponse]]:
-        """Hands leadership from this node to another, and answers when that leads; or calls for another
-        leader than the one that this node follows, and answers who else does.
+        """Hands leadership from this node to another, and answers once that one leads. Or calls for the
+        replacement of the current leader, and answers with the nodes that call for it.
         """
 
     @abc.abstractmethod
@@ -123,7 +123,7 @@ class OperatorServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.operator_service_pb2.DrainRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.operator_service_pb2.DrainResponse, collections.abc.Awaitable[twinledger.v1.operator_service_pb2.DrainResponse]]:
-        """Prepares this node for being stopped, or takes that back. Asked again, it tells how far it is."""
+        """Prepares this node for being stopped, or undoes that. Repeating the call reports the progress."""
 
     @abc.abstractmethod
     def ShutOut(
@@ -131,8 +131,8 @@ class OperatorServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.operator_service_pb2.ShutOutRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.operator_service_pb2.ShutOutResponse, collections.abc.Awaitable[twinledger.v1.operator_service_pb2.ShutOutResponse]]:
-        """Has this node neither hear nor call the nodes of one member, at once and without the ledger, or
-        takes that back. It lasts over restarts, until the ledger has removed the member.
+        """Stops all traffic with the nodes of one member, at once and without the ledger, or undoes that.
+        It lasts across restarts, until the ledger has removed the member.
         """
 
     @abc.abstractmethod
@@ -141,8 +141,8 @@ class OperatorServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.operator_service_pb2.BackupRequest,
         context: _ServicerContext,
     ) -> typing.Union[collections.abc.Iterator[twinledger.v1.operator_service_pb2.BackupResponse], collections.abc.AsyncIterator[twinledger.v1.operator_service_pb2.BackupResponse]]:
-        """The chain in parts to be kept, up to what is committed when the call begins: never a right to
-        vote or sign. Refused with OVERLOADED while others are being sent.
+        """The chain in parts, up to the height that is committed when the call begins. A backup never
+        includes the right to vote or sign. Refused with OVERLOADED while others are being sent.
         """
 
 def add_OperatorServiceServicer_to_server(servicer: OperatorServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...

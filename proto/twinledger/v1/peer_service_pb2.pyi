@@ -16,7 +16,7 @@ DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
 
 @typing.final
 class PeerHello(google.protobuf.message.Message):
-    """Says who speaks."""
+    """Identifies the sending node."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -29,26 +29,26 @@ class PeerHello(google.protobuf.message.Message):
     SIGNED_ROOT_FIELD_NUMBER: builtins.int
     EPOCH_FIELD_NUMBER: builtins.int
     node_id: builtins.str
-    """The speaker's node id."""
+    """The sender's node id."""
     chain_id: builtins.bytes
     """The chain it orders, 32 bytes."""
     protocol_version: builtins.int
     """The version of this protocol it speaks; now 1."""
     boot: builtins.int
-    """How often this node has started. A node that shows less than before lost its disk or was put
-    back, and is refused.
+    """How often this node has started. A node that reports less than before has lost its disk or was
+    restored from a copy, and is refused.
     """
     height: builtins.int
     """The last height that is durable in its log now."""
     signed_size: builtins.int
-    """The size of the newest head it ever signed, 0 while it signed none; absent when it may not sign.
-    A node that shows less than before forgot what it signed, and is refused.
+    """The size of the newest head it ever signed, 0 if none; absent when it may not sign. A node that
+    reports less than before has forgotten what it signed, and is refused.
     """
     signed_root: builtins.bytes
     """The root of that head, 32 bytes; empty while it signed none."""
     epoch: builtins.int
-    """The epoch that it knows of, 0 before the members first recovered from a lost quorum. A node that
-    the records do not name and that knows of an older one is told that its epoch is over.
+    """The newest epoch that it knows; 0 before the first recovery from a lost quorum. A node that is
+    not in the records and reports an older epoch is refused with EPOCH_OVER.
     """
     def __init__(
         self,
@@ -70,7 +70,7 @@ global___PeerHello = PeerHello
 
 @typing.final
 class ExchangeRequest(google.protobuf.message.Message):
-    """What the dialling node sends."""
+    """A message of the dialling node."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -81,7 +81,7 @@ class ExchangeRequest(google.protobuf.message.Message):
     CLOCK_SIGNAL_FIELD_NUMBER: builtins.int
     @property
     def hello(self) -> global___PeerHello:
-        """Who speaks."""
+        """The sender."""
 
     @property
     def consensus(self) -> global___ConsensusBatch:
@@ -89,7 +89,7 @@ class ExchangeRequest(google.protobuf.message.Message):
 
     @property
     def cosignatures(self) -> global___CosignatureBatch:
-        """What witnesses signed."""
+        """Heads that witnesses signed."""
 
     @property
     def leadership_call(self) -> global___LeadershipCall:
@@ -97,7 +97,7 @@ class ExchangeRequest(google.protobuf.message.Message):
 
     @property
     def clock_signal(self) -> global___ClockSignal:
-        """What time it is there."""
+        """The sender's time."""
 
     def __init__(
         self,
@@ -116,8 +116,8 @@ global___ExchangeRequest = ExchangeRequest
 
 @typing.final
 class ClockSignal(google.protobuf.message.Message):
-    """Tells the time, every two seconds; the first that comes is answered at once. So two nodes learn how
-    far their clocks are apart, and how long a message takes from one to the other and back.
+    """A node's time, sent every two seconds; the first signal is answered at once. From these, two
+    nodes learn the offset between their clocks and their round-trip time.
     """
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
@@ -129,7 +129,7 @@ class ClockSignal(google.protobuf.message.Message):
     time_us: builtins.int
     """The sender's clock, microseconds since 1970."""
     timer_us: builtins.int
-    """The sender's timer, which nobody sets."""
+    """The sender's timer, which cannot be set."""
     echoed_us: builtins.int
     """The timer_us of the newest signal that came from the recipient; absent while none came."""
     held_us: builtins.int
@@ -150,7 +150,7 @@ global___ClockSignal = ClockSignal
 
 @typing.final
 class LeadershipCall(google.protobuf.message.Message):
-    """A call for another leader. It counts for five seconds, and is repeated while it stands."""
+    """A call for another leader. It counts for five seconds, and is repeated while it lasts."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -159,7 +159,7 @@ class LeadershipCall(google.protobuf.message.Message):
     term: builtins.int
     """The term it is about."""
     leader_id: builtins.str
-    """Who leads that term."""
+    """The leader of that term."""
     def __init__(
         self,
         *,
@@ -172,8 +172,8 @@ global___LeadershipCall = LeadershipCall
 
 @typing.final
 class CosignatureBatch(google.protobuf.message.Message):
-    """Heads that were signed: the sender's own, those of a certificate that the leader passes on and, now
-    and then, the newest it holds of others.
+    """Signed heads: the sender's own, those of a certificate that the leader relays and, occasionally,
+    the newest that the sender holds of other witnesses.
     """
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
@@ -181,7 +181,9 @@ class CosignatureBatch(google.protobuf.message.Message):
     COSIGNATURES_FIELD_NUMBER: builtins.int
     ASKS_FIELD_NUMBER: builtins.int
     asks: builtins.bool
-    """Asks the receiver to send what it signs here too, for a minute, and not to the leader alone."""
+    """Asks the receiver to send its cosignatures to the sender too, not only to the leader, for a
+    minute.
+    """
     @property
     def cosignatures(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___HeadCosignature]:
         """The cosignatures, at most 512."""
@@ -232,7 +234,7 @@ global___HeadCosignature = HeadCosignature
 
 @typing.final
 class ConsensusBatch(google.protobuf.message.Message):
-    """What waited to be sent at one moment."""
+    """The consensus messages that were queued at one moment."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -252,14 +254,14 @@ global___ConsensusBatch = ConsensusBatch
 
 @typing.final
 class ExchangeResponse(google.protobuf.message.Message):
-    """What the accepting node answers."""
+    """The answer of the accepting node."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     HELLO_FIELD_NUMBER: builtins.int
     @property
     def hello(self) -> global___PeerHello:
-        """Who answers; the only message on this way."""
+        """The answering node. This is the only message in this direction."""
 
     def __init__(
         self,
@@ -300,7 +302,7 @@ global___ForwardTransactionsRequest = ForwardTransactionsRequest
 
 @typing.final
 class ForwardTransactionsResponse(google.protobuf.message.Message):
-    """Says which transactions were not taken."""
+    """Lists the transactions that were refused."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -320,7 +322,7 @@ global___ForwardTransactionsResponse = ForwardTransactionsResponse
 
 @typing.final
 class ForwardRefusal(google.protobuf.message.Message):
-    """Why the leader did not take one transaction."""
+    """Why the leader refused one transaction."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -438,7 +440,7 @@ class GetCertificatesResponse(google.protobuf.message.Message):
     """
     @property
     def changes(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
-        """Those of the changes of the witnesses, sizes ascending, at most 16."""
+        """Those of witness changes, sizes ascending, at most 16."""
 
     def __init__(
         self,
@@ -453,7 +455,7 @@ global___GetCertificatesResponse = GetCertificatesResponse
 
 @typing.final
 class GetConsistencyRequest(google.protobuf.message.Message):
-    """Asks how two heads hang together."""
+    """Asks for the consistency proof between two heads."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -537,7 +539,7 @@ global___GetExecutedRequest = GetExecutedRequest
 
 @typing.final
 class GetExecutedResponse(google.protobuf.message.Message):
-    """A block and its place in the history tree."""
+    """A block and its inclusion proof in the history tree."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -694,7 +696,7 @@ class ConsensusMessage(google.protobuf.message.Message):
     sender: builtins.str
     """The node that sends."""
     recipient: builtins.str
-    """The node that is meant."""
+    """The node that receives."""
     term: builtins.int
     """The sender's term, or the term asked about in a pre-vote."""
     @property
@@ -800,8 +802,8 @@ class VoteQuestion(google.protobuf.message.Message):
     last_term: builtins.int
     """The term of that entry."""
     proof: builtins.bytes
-    """What a quorum signed: in a vote request that it lets the sender campaign in this term, in a
-    pre-vote about the sender's own term. docs/consensus.md, "Quorum proofs".
+    """A quorum proof. In a vote request it lets the sender campaign in this term; in a pre-vote it is
+    about the sender's own term. See docs/consensus.md, "Quorum proofs".
     """
     transfer_signature: builtins.bytes
     """In a pre-vote: the signature of a leader that wants the sender to lead next; else empty."""
@@ -877,7 +879,7 @@ global___AppendEntries = AppendEntries
 
 @typing.final
 class LogEntry(google.protobuf.message.Message):
-    """One log entry. Index and rolling hash follow from its place and are computed by the receiver."""
+    """One log entry. The receiver computes its index and rolling hash from its position."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -887,7 +889,7 @@ class LogEntry(google.protobuf.message.Message):
     term: builtins.int
     """Its term."""
     kind: twinledger.v1.block_pb2.EntryKind.ValueType
-    """What the payload is."""
+    """The kind of payload."""
     payload: builtins.bytes
     """The payload."""
     def __init__(
@@ -909,7 +911,7 @@ class AppendAcceptance(google.protobuf.message.Message):
 
     INDEX_FIELD_NUMBER: builtins.int
     index: builtins.int
-    """The end of what the message carried."""
+    """The last index that the accepted message carried."""
     def __init__(
         self,
         *,
@@ -947,7 +949,7 @@ global___AppendRefusal = AppendRefusal
 
 @typing.final
 class HeartbeatRound(google.protobuf.message.Message):
-    """A numbered sign of life."""
+    """A numbered heartbeat."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -955,11 +957,11 @@ class HeartbeatRound(google.protobuf.message.Message):
     ROUND_FIELD_NUMBER: builtins.int
     PROOF_FIELD_NUMBER: builtins.int
     commit: builtins.int
-    """What the recipient may take as committed."""
+    """The index that the recipient may treat as committed."""
     round: builtins.int
     """The round's number."""
     proof: builtins.bytes
-    """The votes that the sender leads by; empty when the recipient has answered it lately."""
+    """The votes that elected the sender; empty when the recipient has answered it recently."""
     def __init__(
         self,
         *,
@@ -997,7 +999,7 @@ class StaleTermNotice(google.protobuf.message.Message):
 
     PROOF_FIELD_NUMBER: builtins.int
     proof: builtins.bytes
-    """What a quorum signed about it."""
+    """The quorum proof for that term."""
     def __init__(
         self,
         *,
@@ -1015,7 +1017,7 @@ class TimeoutNowOrder(google.protobuf.message.Message):
 
     TRANSFER_SIGNATURE_FIELD_NUMBER: builtins.int
     transfer_signature: builtins.bytes
-    """The leader's signature, by which others know of it."""
+    """The leader's signature, which proves the order to other nodes."""
     def __init__(
         self,
         *,
@@ -1027,7 +1029,7 @@ global___TimeoutNowOrder = TimeoutNowOrder
 
 @typing.final
 class SnapshotDescription(google.protobuf.message.Message):
-    """What stands in for the log up to an index."""
+    """A snapshot that replaces the log up to an index."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -1045,7 +1047,7 @@ class SnapshotDescription(google.protobuf.message.Message):
     configuration: builtins.bytes
     """The configuration in force after it, in its canonical bytes."""
     data: builtins.bytes
-    """What the driver needs to fetch and verify the state."""
+    """The data that the driver needs to fetch and verify the state."""
     def __init__(
         self,
         *,
@@ -1079,13 +1081,13 @@ global___SnapshotFailure = SnapshotFailure
 
 @typing.final
 class ReadQuestion(google.protobuf.message.Message):
-    """A read that waits."""
+    """A pending read."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     CONTEXT_FIELD_NUMBER: builtins.int
     context: builtins.bytes
-    """The reader's name for it."""
+    """The reader's id for it."""
     def __init__(
         self,
         *,
@@ -1097,14 +1099,14 @@ global___ReadQuestion = ReadQuestion
 
 @typing.final
 class ReadAnswer(google.protobuf.message.Message):
-    """From where a read may be served."""
+    """The index from which a read may be served."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     CONTEXT_FIELD_NUMBER: builtins.int
     INDEX_FIELD_NUMBER: builtins.int
     context: builtins.bytes
-    """The reader's name for it."""
+    """The reader's id for the read."""
     index: builtins.int
     """Serve it once this index is applied."""
     def __init__(

@@ -84,42 +84,42 @@ class PeerServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ForwardTransactions(self, request, context):
-        """Hands transactions that clients gave to a follower to the leader.
+        """Forwards transactions from a follower's clients to the leader.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def FetchSnapshot(self, request, context):
-        """Reads a snapshot: its manifest, then its chunks. A broken stream is taken up again where it was.
+        """Reads a snapshot: its manifest, then its chunks. A broken stream can be resumed.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetCertificates(self, request, context):
-        """The certificates that a node has missed: of the changes of the witnesses, and the newest.
+        """The certificates that a node has missed: those of witness changes, and the newest.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetConsistency(self, request, context):
-        """How two heads of the asked node's history hang together.
+        """The consistency proof between two heads of the called node's history.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetExecuted(self, request, context):
-        """One block as the asked node executed it, proven under a head.
+        """One block as the called node executed it, proven under a head.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetState(self, request, context):
-        """What the asked node's state had after a block, proven under its state root.
+        """Values of the called node's state after a block, proven under its state root.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

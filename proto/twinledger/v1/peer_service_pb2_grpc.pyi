@@ -31,37 +31,37 @@ class PeerServiceStub:
         twinledger.v1.peer_service_pb2.ForwardTransactionsRequest,
         twinledger.v1.peer_service_pb2.ForwardTransactionsResponse,
     ]
-    """Hands transactions that clients gave to a follower to the leader."""
+    """Forwards transactions from a follower's clients to the leader."""
 
     FetchSnapshot: grpc.UnaryStreamMultiCallable[
         twinledger.v1.peer_service_pb2.FetchSnapshotRequest,
         twinledger.v1.peer_service_pb2.FetchSnapshotResponse,
     ]
-    """Reads a snapshot: its manifest, then its chunks. A broken stream is taken up again where it was."""
+    """Reads a snapshot: its manifest, then its chunks. A broken stream can be resumed."""
 
     GetCertificates: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.peer_service_pb2.GetCertificatesRequest,
         twinledger.v1.peer_service_pb2.GetCertificatesResponse,
     ]
-    """The certificates that a node has missed: of the changes of the witnesses, and the newest."""
+    """The certificates that a node has missed: those of witness changes, and the newest."""
 
     GetConsistency: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.peer_service_pb2.GetConsistencyRequest,
         twinledger.v1.peer_service_pb2.GetConsistencyResponse,
     ]
-    """How two heads of the asked node's history hang together."""
+    """The consistency proof between two heads of the called node's history."""
 
     GetExecuted: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.peer_service_pb2.GetExecutedRequest,
         twinledger.v1.peer_service_pb2.GetExecutedResponse,
     ]
-    """One block as the asked node executed it, proven under a head."""
+    """One block as the called node executed it, proven under a head."""
 
     GetState: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.peer_service_pb2.GetStateRequest,
         twinledger.v1.peer_service_pb2.GetStateResponse,
     ]
-    """What the asked node's state had after a block, proven under its state root."""
+    """Values of the called node's state after a block, proven under its state root."""
 
 class PeerServiceAsyncStub:
     """Carries consensus between nodes. Each node dials every other node once and sends on that stream."""
@@ -76,37 +76,37 @@ class PeerServiceAsyncStub:
         twinledger.v1.peer_service_pb2.ForwardTransactionsRequest,
         twinledger.v1.peer_service_pb2.ForwardTransactionsResponse,
     ]
-    """Hands transactions that clients gave to a follower to the leader."""
+    """Forwards transactions from a follower's clients to the leader."""
 
     FetchSnapshot: grpc.aio.UnaryStreamMultiCallable[
         twinledger.v1.peer_service_pb2.FetchSnapshotRequest,
         twinledger.v1.peer_service_pb2.FetchSnapshotResponse,
     ]
-    """Reads a snapshot: its manifest, then its chunks. A broken stream is taken up again where it was."""
+    """Reads a snapshot: its manifest, then its chunks. A broken stream can be resumed."""
 
     GetCertificates: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.peer_service_pb2.GetCertificatesRequest,
         twinledger.v1.peer_service_pb2.GetCertificatesResponse,
     ]
-    """The certificates that a node has missed: of the changes of the witnesses, and the newest."""
+    """The certificates that a node has missed: those of witness changes, and the newest."""
 
     GetConsistency: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.peer_service_pb2.GetConsistencyRequest,
         twinledger.v1.peer_service_pb2.GetConsistencyResponse,
     ]
-    """How two heads of the asked node's history hang together."""
+    """The consistency proof between two heads of the called node's history."""
 
     GetExecuted: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.peer_service_pb2.GetExecutedRequest,
         twinledger.v1.peer_service_pb2.GetExecutedResponse,
     ]
-    """One block as the asked node executed it, proven under a head."""
+    """One block as the called node executed it, proven under a head."""
 
     GetState: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.peer_service_pb2.GetStateRequest,
         twinledger.v1.peer_service_pb2.GetStateResponse,
     ]
-    """What the asked node's state had after a block, proven under its state root."""
+    """Values of the called node's state after a block, proven under its state root."""
 
 class PeerServiceServicer(metaclass=abc.ABCMeta):
     """Carries consensus between nodes. Each node dials every other node once and sends on that stream."""
@@ -125,7 +125,7 @@ class PeerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.peer_service_pb2.ForwardTransactionsRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.peer_service_pb2.ForwardTransactionsResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.ForwardTransactionsResponse]]:
-        """Hands transactions that clients gave to a follower to the leader."""
+        """Forwards transactions from a follower's clients to the leader."""
 
     @abc.abstractmethod
     def FetchSnapshot(
@@ -133,7 +133,7 @@ class PeerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.peer_service_pb2.FetchSnapshotRequest,
         context: _ServicerContext,
     ) -> typing.Union[collections.abc.Iterator[twinledger.v1.peer_service_pb2.FetchSnapshotResponse], collections.abc.AsyncIterator[twinledger.v1.peer_service_pb2.FetchSnapshotResponse]]:
-        """Reads a snapshot: its manifest, then its chunks. A broken stream is taken up again where it was."""
+        """Reads a snapshot: its manifest, then its chunks. A broken stream can be resumed."""
 
     @abc.abstractmethod
     def GetCertificates(
@@ -141,7 +141,7 @@ class PeerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.peer_service_pb2.GetCertificatesRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.peer_service_pb2.GetCertificatesResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.GetCertificatesResponse]]:
-        """The certificates that a node has missed: of the changes of the witnesses, and the newest."""
+        """The certificates that a node has missed: those of witness changes, and the newest."""
 
     @abc.abstractmethod
     def GetConsistency(
@@ -149,7 +149,7 @@ class PeerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.peer_service_pb2.GetConsistencyRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.peer_service_pb2.GetConsistencyResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.GetConsistencyResponse]]:
-        """How two heads of the asked node's history hang together."""
+        """The consistency proof between two heads of the called node's history."""
 
     @abc.abstractmethod
     def GetExecuted(
@@ -157,7 +157,7 @@ class PeerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.peer_service_pb2.GetExecutedRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.peer_service_pb2.GetExecutedResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.GetExecutedResponse]]:
-        """One block as the asked node executed it, proven under a head."""
+        """One block as the called node executed it, proven under a head."""
 
     @abc.abstractmethod
     def GetState(
@@ -165,6 +165,6 @@ class PeerServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.peer_service_pb2.GetStateRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.peer_service_pb2.GetStateResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.GetStateResponse]]:
-        """What the asked node's state had after a block, proven under its state root."""
+        """Values of the called node's state after a block, proven under its state root."""
 
 def add_PeerServiceServicer_to_server(servicer: PeerServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...

@@ -36,7 +36,7 @@ class _DirectionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._Enum
     """From target to source."""
 
 class Direction(_Direction, metaclass=_DirectionEnumTypeWrapper):
-    """Which way to follow relationships."""
+    """The direction in which to follow relationships."""
 
 DIRECTION_UNSPECIFIED: Direction.ValueType  # 0
 """Refused."""
@@ -66,7 +66,7 @@ class _GroundEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTyp
     """No rule grants it."""
 
 class Ground(_Ground, metaclass=_GroundEnumTypeWrapper):
-    """What a decision rests on."""
+    """The reason for a decision."""
 
 GROUND_UNSPECIFIED: Ground.ValueType  # 0
 """Never sent."""
@@ -84,7 +84,7 @@ global___Ground = Ground
 
 @typing.final
 class Cursor(google.protobuf.message.Message):
-    """A place in the chain: after the operations of transaction `index` in block `height`."""
+    """A position in the chain: after the operations of transaction `index` in block `height`."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -123,11 +123,11 @@ class Origin(google.protobuf.message.Message):
     """The block's time; microseconds since 1970."""
     @property
     def authors(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
-        """Who signed that transaction, member/name each, in order."""
+        """The signers of that transaction, member/name each, in order."""
 
     @property
     def cursor(self) -> global___Cursor:
-        """Where the transaction stands in the chain."""
+        """The transaction's position in the chain."""
 
     def __init__(
         self,
@@ -227,7 +227,7 @@ class Twin(google.protobuf.message.Message):
     twin_id: builtins.str
     """Its id."""
     model: builtins.str
-    """What kind of thing it is."""
+    """Its model: the kind of thing that it is."""
     owner: builtins.str
     """The member that owns it."""
     version: builtins.int
@@ -237,7 +237,7 @@ class Twin(google.protobuf.message.Message):
     retired: builtins.bool
     """True when its life has ended."""
     successor_id: builtins.str
-    """The twin that took its place; empty when none."""
+    """The twin that replaced it; empty when none."""
     partial: builtins.bool
     """True when it has properties or relationships that the caller may not read."""
     @property
@@ -268,7 +268,7 @@ global___Twin = Twin
 
 @typing.final
 class TwinUpdate(google.protobuf.message.Message):
-    """One update of one twin, as history and watch tell it."""
+    """One update of one twin, as GetHistory and Watch return it."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -285,14 +285,14 @@ class TwinUpdate(google.protobuf.message.Message):
     operation_index: builtins.int
     """Which operation of its transaction it was, from 0."""
     withheld: builtins.bool
-    """True when the caller may not read all of the operation, and it is not shown as it was signed."""
+    """True when the caller may not read all of the operation, so it differs from the signed one."""
     @property
     def operation(self) -> twinledger.v1.operation_pb2.Operation:
         """The operation, as it was signed; absent when the caller may not read anything of it."""
 
     @property
     def origin(self) -> global___Origin:
-        """Who, when and where in the chain; without operation only when and where."""
+        """The authors, time and position in the chain; without the authors if `operation` is absent."""
 
     def __init__(
         self,
@@ -369,7 +369,7 @@ class ListTwinsRequest(google.protobuf.message.Message):
     PAGE_SIZE_FIELD_NUMBER: builtins.int
     AFTER_ID_FIELD_NUMBER: builtins.int
     prefix: builtins.str
-    """Only ids that begin so. Empty: all."""
+    """Only ids with this prefix. Empty: all."""
     owner: builtins.str
     """Only twins of this member. Empty: all."""
     model: builtins.str
@@ -377,7 +377,7 @@ class ListTwinsRequest(google.protobuf.message.Message):
     only_active: builtins.bool
     """Leave retired twins out."""
     page_size: builtins.int
-    """At most this many, 1 to 1,000. 0 reads as 100."""
+    """At most this many, 1 to 1,000. 0 means 100."""
     after_id: builtins.str
     """Continue after this id; the last page's next_after_id. Empty: from the first."""
     def __init__(
@@ -404,8 +404,8 @@ class ListTwinsResponse(google.protobuf.message.Message):
     NEXT_AFTER_ID_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     next_after_id: builtins.str
-    """Ask on with this; empty when there are no more. A twin that the caller may read something of,
-    also when it is none of those asked for.
+    """The after_id for the next page; empty when there are no more. It is the id of a twin that is
+    visible to the caller, but need not match the filters.
     """
     height: builtins.int
     """The height they were read at."""
@@ -438,7 +438,7 @@ class GetHistoryRequest(google.protobuf.message.Message):
     after_version: builtins.int
     """Only updates with a greater version than this. 0: from the first."""
     page_size: builtins.int
-    """At most this many, 1 to 1,000. 0 reads as 100."""
+    """At most this many, 1 to 1,000. 0 means 100."""
     def __init__(
         self,
         *,
@@ -460,7 +460,7 @@ class GetHistoryResponse(google.protobuf.message.Message):
     CURRENT_VERSION_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     current_version: builtins.int
-    """The twin's version at the height of this read: when it equals the last update's, that is all."""
+    """The twin's version at the height of this read. If it is the last update's, there are no more."""
     height: builtins.int
     """The height it was read at."""
     @property
@@ -482,7 +482,7 @@ global___GetHistoryResponse = GetHistoryResponse
 
 @typing.final
 class TraceRequest(google.protobuf.message.Message):
-    """Asks what lies up or down the relationships."""
+    """Asks for the twins upstream or downstream of a twin."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -494,11 +494,11 @@ class TraceRequest(google.protobuf.message.Message):
     twin_id: builtins.str
     """Where to start."""
     direction: global___Direction.ValueType
-    """Which way to go."""
+    """The direction."""
     max_depth: builtins.int
-    """How many steps at most, 1 to 1,000. 0 reads as 10."""
+    """How many steps at most, 1 to 1,000. 0 means 10."""
     max_twins: builtins.int
-    """Stop after this many twins, 1 to 100,000. 0 reads as 10,000."""
+    """Stop after this many twins, 1 to 100,000. 0 means 10,000."""
     @property
     def names(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """Follow only relationships of these names. Empty: all."""
@@ -570,7 +570,7 @@ global___TracedRelationship = TracedRelationship
 
 @typing.final
 class TraceResponse(google.protobuf.message.Message):
-    """What was reached."""
+    """The twins and relationships that were reached."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -612,14 +612,14 @@ class WatchRequest(google.protobuf.message.Message):
     PREFIX_FIELD_NUMBER: builtins.int
     AFTER_FIELD_NUMBER: builtins.int
     prefix: builtins.str
-    """Only ids that begin so."""
+    """Only ids with this prefix."""
     @property
     def twin_ids(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """Only these twins, at most 100. Empty, with an empty prefix: all."""
 
     @property
     def after(self) -> global___Cursor:
-        """Begin after this place; absent: after the newest block."""
+        """Begin after this position; absent: after the newest block."""
 
     def __init__(
         self,
@@ -635,7 +635,7 @@ global___WatchRequest = WatchRequest
 
 @typing.final
 class WatchResponse(google.protobuf.message.Message):
-    """Some updates, in chain order. Blocks that have nothing for the caller bring no message of their own."""
+    """Some updates, in chain order. A block without updates for the caller causes no message."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -644,8 +644,8 @@ class WatchResponse(google.protobuf.message.Message):
     @property
     def updates(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinUpdate]:
         """The updates of one block that the caller may read something of. Empty when this message only
-        moves the cursor: the first one, which says where the watch begins, and then one every ten
-        seconds while nothing but other blocks come.
+        moves the cursor: the first message, which says where the watch begins, and then one every ten
+        seconds while only other blocks arrive.
         """
 
     @property
@@ -731,7 +731,7 @@ class ExplainAccessRequest(google.protobuf.message.Message):
     twin_id: builtins.str
     """The twin's id."""
     identity: builtins.str
-    """Whom it is about: member/name. Empty: the caller."""
+    """The identity in question, member/name. Empty: the caller."""
     path: builtins.str
     """The path, as in AccessRule."""
     def __init__(
@@ -757,18 +757,18 @@ class AccessDecision(google.protobuf.message.Message):
     RULE_FIELD_NUMBER: builtins.int
     SIGN_OFFS_FIELD_NUMBER: builtins.int
     permission: twinledger.v1.access_pb2.Permission.ValueType
-    """What would be done."""
+    """The permission in question."""
     allowed: builtins.bool
-    """Whether it may be done."""
+    """Whether it is granted."""
     ground: global___Ground.ValueType
-    """What that rests on."""
+    """The reason."""
     @property
     def rule(self) -> twinledger.v1.access_pb2.AccessRule:
         """The rule that decides; absent when none does."""
 
     @property
     def sign_offs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.access_pb2.SignOff]:
-        """The sign-offs it takes besides."""
+        """The sign-offs that are needed in addition."""
 
     def __init__(
         self,
@@ -793,7 +793,7 @@ class ExplainAccessResponse(google.protobuf.message.Message):
     DECISIONS_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     height: builtins.int
-    """The height they hold at."""
+    """The height at which they were decided."""
     @property
     def decisions(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___AccessDecision]:
         """In the order of the permissions' numbers."""

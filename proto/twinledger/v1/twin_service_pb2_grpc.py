@@ -26,8 +26,8 @@ if _version_not_supported:
 
 
 class TwinServiceStub(object):
-    """Reads twins as this node has executed them, and as far as the caller may read them: a twin of
-    which it may read nothing is not there.
+    """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
+    it may read nothing is reported as not found.
     """
 
     def __init__(self, channel):
@@ -74,8 +74,8 @@ class TwinServiceStub(object):
 
 
 class TwinServiceServicer(object):
-    """Reads twins as this node has executed them, and as far as the caller may read them: a twin of
-    which it may read nothing is not there.
+    """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
+    it may read nothing is reported as not found.
     """
 
     def GetTwin(self, request, context):
@@ -100,7 +100,7 @@ class TwinServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def Trace(self, request, context):
-        """What lies up or down the relationships of a twin.
+        """The twins upstream or downstream of a twin.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -114,15 +114,15 @@ class TwinServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def GetAccess(self, request, context):
-        """A twin's policy. Whoever may not administer the whole twin sees what is said of itself.
+        """A twin's policy. A caller that may not administer the whole twin sees the rules about itself.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ExplainAccess(self, request, context):
-        """Which rule decides what an identity may do at a path of a twin. Of others than itself only who
-        may administer the whole twin, or read everything, may ask.
+        """The rule that decides what an identity may do at a path of a twin. Asking about another
+        identity needs the right to administer the whole twin, or to read everything.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -175,8 +175,8 @@ def add_TwinServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class TwinService(object):
-    """Reads twins as this node has executed them, and as far as the caller may read them: a twin of
-    which it may read nothing is not there.
+    """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
+    it may read nothing is reported as not found.
     """
 
     @staticmethod

@@ -18,8 +18,8 @@ class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type:
     ...
 
 class TwinServiceStub:
-    """Reads twins as this node has executed them, and as far as the caller may read them: a twin of
-    which it may read nothing is not there.
+    """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
+    it may read nothing is reported as not found.
     """
 
     def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
@@ -45,7 +45,7 @@ class TwinServiceStub:
         twinledger.v1.twin_service_pb2.TraceRequest,
         twinledger.v1.twin_service_pb2.TraceResponse,
     ]
-    """What lies up or down the relationships of a twin."""
+    """The twins upstream or downstream of a twin."""
 
     Watch: grpc.UnaryStreamMultiCallable[
         twinledger.v1.twin_service_pb2.WatchRequest,
@@ -57,19 +57,19 @@ class TwinServiceStub:
         twinledger.v1.twin_service_pb2.GetAccessRequest,
         twinledger.v1.twin_service_pb2.GetAccessResponse,
     ]
-    """A twin's policy. Whoever may not administer the whole twin sees what is said of itself."""
+    """A twin's policy. A caller that may not administer the whole twin sees the rules about itself."""
 
     ExplainAccess: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.twin_service_pb2.ExplainAccessRequest,
         twinledger.v1.twin_service_pb2.ExplainAccessResponse,
     ]
-    """Which rule decides what an identity may do at a path of a twin. Of others than itself only who
-    may administer the whole twin, or read everything, may ask.
+    """The rule that decides what an identity may do at a path of a twin. Asking about another
+    identity needs the right to administer the whole twin, or to read everything.
     """
 
 class TwinServiceAsyncStub:
-    """Reads twins as this node has executed them, and as far as the caller may read them: a twin of
-    which it may read nothing is not there.
+    """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
+    it may read nothing is reported as not found.
     """
 
     GetTwin: grpc.aio.UnaryUnaryMultiCallable[
@@ -94,7 +94,7 @@ class TwinServiceAsyncStub:
         twinledger.v1.twin_service_pb2.TraceRequest,
         twinledger.v1.twin_service_pb2.TraceResponse,
     ]
-    """What lies up or down the relationships of a twin."""
+    """The twins upstream or downstream of a twin."""
 
     Watch: grpc.aio.UnaryStreamMultiCallable[
         twinledger.v1.twin_service_pb2.WatchRequest,
@@ -106,19 +106,19 @@ class TwinServiceAsyncStub:
         twinledger.v1.twin_service_pb2.GetAccessRequest,
         twinledger.v1.twin_service_pb2.GetAccessResponse,
     ]
-    """A twin's policy. Whoever may not administer the whole twin sees what is said of itself."""
+    """A twin's policy. A caller that may not administer the whole twin sees the rules about itself."""
 
     ExplainAccess: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.twin_service_pb2.ExplainAccessRequest,
         twinledger.v1.twin_service_pb2.ExplainAccessResponse,
     ]
-    """Which rule decides what an identity may do at a path of a twin. Of others than itself only who
-    may administer the whole twin, or read everything, may ask.
+    """The rule that decides what an identity may do at a path of a twin. Asking about another
+    identity needs the right to administer the whole twin, or to read everything.
     """
 
 class TwinServiceServicer(metaclass=abc.ABCMeta):
-    """Reads twins as this node has executed them, and as far as the caller may read them: a twin of
-    which it may read nothing is not there.
+    """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
+    it may read nothing is reported as not found.
     """
 
     @abc.abstractmethod
@@ -151,7 +151,7 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.twin_service_pb2.TraceRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.twin_service_pb2.TraceResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.TraceResponse]]:
-        """What lies up or down the relationships of a twin."""
+        """The twins upstream or downstream of a twin."""
 
     @abc.abstractmethod
     def Watch(
@@ -167,7 +167,7 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.twin_service_pb2.GetAccessRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.twin_service_pb2.GetAccessResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetAccessResponse]]:
-        """A twin's policy. Whoever may not administer the whole twin sees what is said of itself."""
+        """A twin's policy. A caller that may not administer the whole twin sees the rules about itself."""
 
     @abc.abstractmethod
     def ExplainAccess(
@@ -175,8 +175,8 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.twin_service_pb2.ExplainAccessRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.twin_service_pb2.ExplainAccessResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.ExplainAccessResponse]]:
-        """Which rule decides what an identity may do at a path of a twin. Of others than itself only who
-        may administer the whole twin, or read everything, may ask.
+        """The rule that decides what an identity may do at a path of a twin. Asking about another
+        identity needs the right to administer the whole twin, or to read everything.
         """
 
 def add_TwinServiceServicer_to_server(servicer: TwinServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
