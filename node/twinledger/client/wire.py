@@ -21,7 +21,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.v1 import value_pb2
 
 PropertyValue: TypeAlias = CanonicalValue
-"""What is read."""
+"""A value as reads return it."""
 
 Value: TypeAlias = "_Plain | Sequence[Value] | Mapping[str, Value]"
 """A value as writes accept it."""
