@@ -9,7 +9,7 @@ from typing import Final
 
 from twinledger.client.connection.all_members import ask_all
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
-from twinledger.client.connection.failures import RETRYABLE, TLS_MISCONFIGURED
+from twinledger.client.connection.failures import RETRYABLE, TLS_MISCONFIGURED, cancel_and_wait
 from twinledger.client.connection.ledger_time import LIFETIME_US
 from twinledger.client.connection.nodes import (
     Endpoint,
@@ -227,8 +227,7 @@ class _Connector:
     async def close(self) -> None:
         """Saves the newest head if possible, and closes the connections."""
         if self._refreshing is not None:
-            self._refreshing.cancel()
-            await asyncio.gather(self._refreshing, return_exceptions=True)
+            await cancel_and_wait(self._refreshing)
         try:
             await self._light.close()
         except LedgerError as error:

@@ -12,12 +12,12 @@ from typing import Final
 
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateDraft, split_leaf
 
 CHANGES_A_DAY: Final = 50
 
-_DAY_US: Final = 24 * 60 * 60 * 1_000_000
 _COUNTED = MapForm(count=int, day=int)
 
 
@@ -27,7 +27,7 @@ def count_own_change(state: StateDraft, member: MemberName, time_us: int) -> Non
     Raises:
         LedgerError: TOO_MANY_CHANGES.
     """
-    today, key = time_us // _DAY_US, f"own-changes/{member}".encode()
+    today, key = time_us // DAY_US, f"own-changes/{member}".encode()
     raw = state.get(key)
     count, day = (0, today) if raw is None else split_leaf(_COUNTED, raw)
     if day != today:

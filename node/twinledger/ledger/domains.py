@@ -1,6 +1,7 @@
 """Domain separation: prefixes that keep bytes made for one purpose from passing for another.
 
-Each is ASCII text that ends in one zero byte; see ``docs/formats``, "Domains".
+Each is ASCII text that ends in one zero byte; see ``docs/formats``, "Domains". The prefix of the
+log's rolling hash is defined in ``consensus``, which imports nothing from here.
 """
 
 from __future__ import annotations
@@ -18,7 +19,6 @@ RECOVERY: Final = b"twinledger/v1/recovery\0"
 SIGN_RECOVERY: Final = b"twinledger/v1/sign-recovery\0"
 TRANSACTION: Final = b"twinledger/v1/transaction\0"
 SIGN_TRANSACTION: Final = b"twinledger/v1/sign-transaction\0"
-ENTRY: Final = b"twinledger/v1/entry\0"
 HEADER: Final = b"twinledger/v1/header\0"
 CONSORTIUM: Final = b"twinledger/v1/consortium\0"
 STATE_PATH: Final = b"twinledger/v1/state-path\0"

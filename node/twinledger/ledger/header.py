@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import struct
 from dataclasses import dataclass
-from typing import NewType
 
 from twinledger.ledger import domains
 from twinledger.ledger.errors import Code, LedgerError
-
-Height = NewType("Height", int)
 
 FORMAT = 1
 SIZE = 185

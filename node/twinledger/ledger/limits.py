@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+DAY_US: Final = 24 * 60 * 60 * 1_000_000
+
 
 @dataclass(frozen=True, slots=True)
 class Limits:

@@ -17,7 +17,7 @@ from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import excerpt, is_name
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid, check_follows
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import as_storage_failure
 from twinledger.storage.disk.room import RESERVE_BYTES
 from twinledger.storage.folder.copy import opened_copy, refuse_within
 from twinledger.storage.folder.data_folder import DataFolder, Stores
@@ -56,10 +56,8 @@ def write_backup(folder: Path, backup: Path) -> int:
 
 
 def _create_parent(backup: Path) -> Path:
-    try:
+    with as_storage_failure(f"make the folder {backup.parent}"):
         backup.parent.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        raise os_failure(f"make the folder {backup.parent}", error) from error
     return backup.parent
 
 

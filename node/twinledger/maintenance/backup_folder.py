@@ -18,7 +18,7 @@ from twinledger.consensus import Entry, entry_hash
 from twinledger.consortium.files.genesis import chain_id
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.durable_file import write_durably
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import as_storage_failure
 from twinledger.storage.heads.records import size_of
 from twinledger.storage.log.records import Position, entry_of
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
@@ -77,7 +77,7 @@ class BackupFolder:
             LedgerError: BACKUP_INVALID.
             StorageFailure: the disk refused.
         """
-        try:
+        with as_storage_failure(f"make the folder {self.path}"):
             # `blocks` is created first, so every backup has it; a node's folder does not.
             if self.path.exists() and not self._blocks.is_dir() and any(self.path.iterdir()):
                 raise backup_invalid(f"{self.path} holds something else than a backup")
@@ -87,8 +87,6 @@ class BackupFolder:
                 write_durably(genesis_file, genesis)
             elif chain_id(genesis_file.read_bytes()) != chain_id(genesis):
                 raise backup_invalid(f"{self.path} is of another chain")
-        except OSError as error:
-            raise os_failure(f"make the folder {self.path}", error) from error
 
     def add_certificates(self, raw: bytes) -> None:
         """Merges a file of certificates with those that the backup already has.

@@ -14,10 +14,10 @@ from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import MemberName
 
 JOIN_FILE: Final = "join.json"
-_DAY_US: Final = 86_400_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,7 @@ class NewMember:
     admin: str
     peer_address: str
     client_address: str
-    valid_days: int = CERTIFICATE_VALIDITY_US // _DAY_US
+    valid_days: int = CERTIFICATE_VALIDITY_US // DAY_US
 
     def check(self) -> None:
         """Raises BAD_REQUEST for values that no join file can hold; call it before making keys."""
@@ -60,7 +60,7 @@ def create_member(
         NodeId(new.node_id),
         new.peer_address,
         new.client_address,
-        valid_until_us=time.time_ns() // 1000 + new.valid_days * _DAY_US,
+        valid_until_us=time.time_ns() // 1000 + new.valid_days * DAY_US,
     )
     admins = (Admin(admin.name.partition("/")[2], admin.public_key),)
     return Member(MemberName(new.member), admins, (record,)), keys

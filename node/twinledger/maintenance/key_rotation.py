@@ -25,6 +25,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
+from twinledger.ledger.limits import DAY_US
 from twinledger.node.configuration import Configuration
 from twinledger.storage.heads.mark import NextSigner
 
@@ -33,7 +34,6 @@ _SILENT_SECONDS: Final = 10.0
 
 _PRESENTED_SECONDS: Final = 30.0
 _POLL_SECONDS: Final = 0.1
-_DAY_US: Final = 86_400_000_000
 
 
 Result = TypeVar("Result")
@@ -140,7 +140,7 @@ def renew(settings: Configuration, connection: Connection, *, valid_days: int) -
 
 
 def _valid_until_us(valid_days: int) -> int:
-    return time.time_ns() // 1000 + valid_days * _DAY_US
+    return time.time_ns() // 1000 + valid_days * DAY_US
 
 
 def _current_passphrase(folder: Path, ask: AskPassphrase) -> bytes | None:

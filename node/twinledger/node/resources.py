@@ -15,6 +15,7 @@ from twinledger.credentials.key_files import AskOnce, AskPassphrase, passphrase_
 from twinledger.credentials.node_keys import NodeKeys
 from twinledger.credentials.profile import Profile
 from twinledger.execution.step import genesis_block, limits_of
+from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
@@ -155,10 +156,7 @@ class Resources:
 
 def _read_genesis(folder: DataFolder, configuration: Configuration) -> Genesis:
     path = configuration.node.genesis
-    try:
-        raw = path.read_bytes()
-    except OSError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
+    raw = read_file(path, Code.CONFIG_INVALID)
     if chain_id(raw) != folder.chain_id:
         raise LedgerError(
             Code.GENESIS_MISMATCH, f"{path} is not the genesis this data folder was made with"
@@ -183,10 +181,7 @@ def _pending_recovery(
     path = configuration.node.recovery
     if path is None:
         return None
-    try:
-        recovery = RecoveryFile.parse(path.read_bytes())
-    except OSError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
+    recovery = RecoveryFile.parse(read_file(path, Code.CONFIG_INVALID))
     if recovery.chain_id != chain_id:
         raise LedgerError(Code.RECOVERY_OTHER_HISTORY, f"{path} is of another chain")
     return recovery if recovery.epoch > consortium.epoch else None
@@ -224,8 +219,5 @@ def _record_of(
 
 
 def _joining(path: Path) -> Nodes:
-    try:
-        member = JoinFile.parse(path.read_bytes()).member
-    except OSError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
+    member = JoinFile.parse(read_file(path, Code.CONFIG_INVALID)).member
     return [(member.name, record) for record in member.nodes]

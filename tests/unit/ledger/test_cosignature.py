@@ -5,17 +5,17 @@ from nacl.signing import VerifyKey
 
 from tests.unit.ledger.heads import NOW_S, ORIGIN, witness_key
 from tests.unit.ledger.refusals import refused
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.heads.cosignature import (
     MAX_TIMESTAMP_S,
     Cosignature,
     check_cosignature,
-    check_log_line,
     cosign,
     log_line,
 )
-from twinledger.ledger.heads.note import NoteLine
+from twinledger.ledger.heads.note import ED25519, NoteLine, key_id
+from twinledger.ledger.keys import verify
 
 NAME = "utility/utility-1"
 KEY = witness_key(NAME)
@@ -65,6 +65,17 @@ def test_a_line_of_another_key_kind_or_length_is_no_cosignature():
         Cosignature.of_line(NoteLine(NAME, line.key_id, line.signature[:-1]), KEY.public_key)
     with refused(Code.MALFORMED, "endorsements"):
         Cosignature.of_line(NoteLine(NAME, line.key_id, line.signature + b"\0"), KEY.public_key)
+
+
+def check_log_line(public_key: bytes, checkpoint: Checkpoint, line: NoteLine) -> None:
+    """Verifies the log's own line of a head, made by the serving node with this key.
+
+    Raises:
+        LedgerError: BAD_SIGNATURE.
+    """
+    if line.name != checkpoint.origin or line.key_id != key_id(line.name, ED25519, public_key):
+        raise LedgerError(Code.BAD_SIGNATURE, "the line is another key's")
+    verify(public_key, checkpoint.encode(), line.signature)
 
 
 def test_the_log_signs_the_text_alone_under_its_origin():

@@ -82,7 +82,9 @@ def submit(witness: str | None, file: Path | None, as_json: bool, connection: Co
     if (witness is None) == (file is None):
         raise click.UsageError("Name either a WITNESS or a --file.")
     content = (
-        _evidence_against(connection, witness or "").content if file is None else _read_file(file)
+        _evidence_against(connection, witness or "").content
+        if file is None
+        else read_file(file, Code.EVIDENCE_INVALID)
     )
 
     async def work(ledger: Ledger) -> TransactionReceipt:
@@ -99,10 +101,6 @@ def submit(witness: str | None, file: Path | None, as_json: bool, connection: Co
 
 async def _read(ledger: Ledger) -> list[ListedEvidence]:
     return await ledger.evidence()
-
-
-def _read_file(path: Path) -> bytes:
-    return read_file(path, Code.EVIDENCE_INVALID)
 
 
 def _evidence_against(connection: Connection, witness: str) -> ListedEvidence:

@@ -60,13 +60,13 @@ def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) 
     if text is None:
         return None
     try:
-        return int(text) if text.lstrip("-").isdecimal() else _microseconds(text)
+        return (
+            int(text)
+            if text.lstrip("-").isdecimal()
+            else microseconds(datetime.fromisoformat(text))
+        )
     except (ValueError, LedgerError) as error:
         raise click.BadParameter(f"{text!r}: {error}") from error
-
-
-def _microseconds(text: str) -> int:
-    return microseconds(datetime.fromisoformat(text))
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

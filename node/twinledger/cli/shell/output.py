@@ -3,12 +3,12 @@
 import json
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from datetime import UTC, datetime
 from typing import Any
 
 import click
 
 from twinledger.ledger.json_form import to_json
+from twinledger.proofs.checking import rendering
 
 
 def print_json(content: Any) -> None:
@@ -41,13 +41,7 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
 
 def time_text(time_us: int | None) -> str | None:
     """Formats microseconds since 1970 for a person."""
-    if time_us is None:
-        return None
-    try:
-        return datetime.fromtimestamp(time_us / 1e6, tz=UTC).isoformat(timespec="milliseconds")
-    except (ValueError, OverflowError):
-        # A device may claim any time; the year 300,000 has no calendar form.
-        return f"{time_us} us"
+    return None if time_us is None else rendering.time_text(time_us)
 
 
 def spinner(text: str) -> AbstractContextManager[object]:

@@ -23,6 +23,7 @@ from twinledger.client.connection.failures import (
     NotAccepted,
     NotReached,
     Unconfirmed,
+    cancel_and_wait,
     from_answer,
 )
 from twinledger.client.connection.nodes import Nodes, RemoteNode
@@ -267,9 +268,7 @@ class Attempts:
                         self.refusals.overrule(node)
                         return answer
         finally:
-            for task in tries:
-                task.cancel()
-            await asyncio.gather(*tries, return_exceptions=True)
+            await cancel_and_wait(*tries)
 
     def _another(self, busy: Collection[RemoteNode]) -> RemoteNode | None:
         enough = len(busy) == _AT_ONCE or not self._deadline.remaining

@@ -177,6 +177,13 @@ def _immediate_result(answer: Coroutine[Any, Any, Answer]) -> Answer:
     raise RuntimeError("the call has not ended")
 
 
+async def cancel_and_wait(*tasks: asyncio.Future[Any]) -> list[Any]:
+    """Cancels the tasks and waits until they have ended; returns each one's result or exception."""
+    for task in tasks:
+        task.cancel()
+    return await asyncio.gather(*tasks, return_exceptions=True)
+
+
 def end_if_cancelled() -> None:
     """Raises a swallowed cancellation; call it wherever a failed call is caught and ignored.
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 import grpc.aio
 
+from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.credentials.certificates import fingerprint
 from twinledger.credentials.channels import is_connected, open_channel
@@ -197,9 +198,7 @@ class Nodes:
         except TimeoutError:
             pass
         finally:
-            for task in tries:
-                task.cancel()
-            await asyncio.gather(*tries, return_exceptions=True)
+            await cancel_and_wait(*tries)
         if connected is not None:
             self._original = connected.name
             self._put_first(connected)

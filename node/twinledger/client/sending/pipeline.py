@@ -18,6 +18,7 @@ from twinledger.client.connection.failures import (
     RETRYABLE,
     FinalStatus,
     Rejected,
+    cancel_and_wait,
     from_answer,
     from_message,
     is_unread,
@@ -103,10 +104,8 @@ class Pipeline:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        for task in self._tasks:
-            task.cancel()
         # `_wait_for_change` has already raised any task's error to the caller.
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks)
         for task in self._settling:
             task.cancel()
 
@@ -241,9 +240,7 @@ class Pipeline:
         try:
             await asyncio.wait((reader, leaving), return_when=asyncio.FIRST_COMPLETED)
         finally:
-            for task in (reader, writer, leaving):
-                task.cancel()
-            end, *_ = await asyncio.gather(reader, writer, leaving, return_exceptions=True)
+            end, *_ = await cancel_and_wait(reader, writer, leaving)
             call.cancel()
             failure = None
             if isinstance(end, Exception):
@@ -403,9 +400,8 @@ async def results_of(
                     yield result
             await feeding
         finally:
-            feeding.cancel()
             # Its error has been raised above, or the caller has gone away.
-            await asyncio.gather(feeding, return_exceptions=True)
+            await cancel_and_wait(feeding)
 
 
 async def _feed(

@@ -128,11 +128,7 @@ def revoke(state: StateDraft, operation: RevokeIdentity, context: Context) -> Ev
         LedgerError: ACCESS_DENIED, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or LAST_ADMIN.
     """
     context.require_admin(names.member_of(operation.identity))
-    record = find_identity(state, operation.identity)
-    if record is None:
-        raise LedgerError(Code.IDENTITY_NOT_FOUND, operation.identity)
-    if record.revoked:
-        raise LedgerError(Code.IDENTITY_REVOKED, operation.identity)
+    record = _load_unrevoked(state, operation.identity)
     if record.role is Role.ADMIN:
         consortium, member = _member_of(state, record)
         remaining = tuple(admin for admin in member.admins if admin.name != record.name)
@@ -174,11 +170,7 @@ def rotate(state: StateDraft, operation: RotateKey, context: Context) -> Event:
     """
     if all(author.identity != operation.identity for author in context.authors):
         context.require_admin(names.member_of(operation.identity))
-    previous = find_identity(state, operation.identity)
-    if previous is None:
-        raise LedgerError(Code.IDENTITY_NOT_FOUND, operation.identity)
-    if previous.revoked:
-        raise LedgerError(Code.IDENTITY_REVOKED, operation.identity)
+    previous = _load_unrevoked(state, operation.identity)
     if previous.public_key == operation.public_key:
         raise LedgerError(Code.NO_CHANGE, operation.identity)
     record = replace(previous, public_key=operation.public_key)
@@ -199,6 +191,15 @@ def _rotate_proofs(operation: RotateKey) -> list[KeyProof]:
 
 def _key_proof(operation: AdmitIdentity | RotateKey) -> KeyProof:
     return KeyProof(operation.identity, operation.public_key, operation.key_proof)
+
+
+def _load_unrevoked(state: StateDraft, identity: IdentityName) -> IdentityRecord:
+    record = find_identity(state, identity)
+    if record is None:
+        raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)
+    if record.revoked:
+        raise LedgerError(Code.IDENTITY_REVOKED, identity)
+    return record
 
 
 def _member_of(state: StateView, record: IdentityRecord) -> tuple[Consortium, Member]:

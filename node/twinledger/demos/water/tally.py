@@ -73,11 +73,6 @@ class Tally:
         """The lowest number of twin updates on any node."""
         return min(chain.updates for chain in self.chains.values())
 
-    @property
-    def clean(self) -> bool:
-        """True when nothing is lost, nothing has two effects, and all nodes agree."""
-        return self.heads_equal and not self.lost and not self.duplicated
-
 
 def count_blocks(blocks: Iterable[BlockContents]) -> NodeChain:
     """Counts one node's blocks, which begin at genesis and follow one another.

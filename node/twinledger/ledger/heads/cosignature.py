@@ -130,14 +130,3 @@ def verifier_key(name: str, log_key: bytes) -> str:
     """Returns a log's key in the notation of C2SP's signed notes: name+id+base64."""
     identifier = key_id(name, ED25519, log_key)
     return f"{name}+{identifier.hex()}+{encode_base64(bytes([ED25519]) + log_key)}"
-
-
-def check_log_line(public_key: bytes, checkpoint: Checkpoint, line: NoteLine) -> None:
-    """Verifies the log's own line of a head, made by the serving node with this key.
-
-    Raises:
-        LedgerError: BAD_SIGNATURE.
-    """
-    if line.name != checkpoint.origin or line.key_id != key_id(line.name, ED25519, public_key):
-        raise LedgerError(Code.BAD_SIGNATURE, "the line is another key's")
-    verify(public_key, checkpoint.encode(), line.signature)

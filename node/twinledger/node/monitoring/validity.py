@@ -9,8 +9,8 @@ import logging
 from typing import Final
 
 from twinledger.consortium.nodes import Node
+from twinledger.ledger.limits import DAY_US
 
-_DAY_US: Final = 86_400_000_000
 _WARN_DAYS: Final = (30, 7, 1, 0)
 
 logger = logging.getLogger(__name__)
@@ -18,7 +18,7 @@ logger = logging.getLogger(__name__)
 
 def days_left(record: Node, now_us: int) -> int:
     """Returns the days, rounded up, until the newest certificate expires; 0 or less after that."""
-    return -(-(record.certificates[-1].valid_until_us - now_us) // _DAY_US)
+    return -(-(record.certificates[-1].valid_until_us - now_us) // DAY_US)
 
 
 def level(record: Node, now_us: int) -> int | None:

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.services.permitted_claims import PermittedClaims
@@ -16,70 +15,36 @@ from twinledger.node.services.visibility import Visibility
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
-from twinledger.storage.chain.proofs import ChainProofs, ProvenLeaf, ProvenTwin, ProvenValue
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location, UpdateLocation
 from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import ledger_service_pb2 as pb
 
 
-class ProvenSnapshot:
+class ProvenSnapshot(ChainProofs):
     """A snapshot of the chain as proofs read it. Implements proofs.builder.ProvenChain."""
-
-    def __init__(self, reader: ChainReader) -> None:
-        """Wraps `reader`, which stays at one height."""
-        self._reader = reader
-        self._proofs = ChainProofs(reader)
-
-    @property
-    def size(self) -> int:
-        """The number of blocks."""
-        return self._proofs.size
 
     def header_bytes(self, height: int) -> bytes:
         """Returns a block's header."""
-        return self._reader.header_bytes(height)
-
-    def inclusion(self, height: int, size: int) -> tuple[bytes, ...]:
-        """Returns the inclusion path of a header."""
-        return self._proofs.inclusion(height, size)
-
-    def consistency(self, first: int, second: int) -> tuple[bytes, ...]:
-        """Returns the consistency path between two sizes."""
-        return self._proofs.consistency(first, second)
-
-    def history_root(self, size: int) -> bytes:
-        """Returns the root of the history tree at a size."""
-        return self._proofs.history_root(size)
-
-    def state(self, key: bytes, height: int) -> ProvenValue:
-        """Proves the value of a state key after a block."""
-        return self._proofs.state(key, height)
-
-    def twin(self, twin_id: TwinId, height: int) -> ProvenTwin:
-        """Proves all of a twin after a block."""
-        return self._proofs.twin(twin_id, height)
-
-    def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenLeaf:
-        """Proves one leaf of a twin's tree after a block."""
-        return self._proofs.twin_property(twin_id, key, height)
+        return self._chain.header_bytes(height)
 
     def transactions(self, height: int) -> Sequence[bytes]:
         """Returns a block's transactions."""
-        block = self._reader.block(height)
+        block = self._chain.block(height)
         return executed_transactions(block.payload, len(block.receipts))
 
     def receipts(self, height: int) -> Sequence[bytes]:
         """Returns a block's receipts."""
-        return self._reader.receipts(height)
+        return self._chain.receipts(height)
 
     def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[UpdateLocation]:
         """Returns the locations of a twin's updates."""
-        return self._reader.updates(twin_id, after_version, limit)
+        return self._chain.updates(twin_id, after_version, limit)
 
     def location(self, transaction_id: bytes) -> Location | None:
         """Returns the location of the transaction that consumed an id."""
-        return self._reader.location(transaction_id)
+        return self._chain.location(transaction_id)
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from twinledger.files import durable
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import as_storage_failure
 
 
 def write_durably(path: Path, content: bytes) -> None:
@@ -12,10 +12,8 @@ def write_durably(path: Path, content: bytes) -> None:
     Raises:
         StorageFailure: the disk failed or is full.
     """
-    try:
+    with as_storage_failure(f"write {path.name}"):
         durable.replace(path, content, sole_writer=True)
-    except OSError as error:
-        raise os_failure(f"write {path.name}", error) from error
 
 
 def share_file(path: Path, target: Path) -> None:
@@ -29,8 +27,6 @@ def share_file(path: Path, target: Path) -> None:
     try:
         target.hardlink_to(path)
     except OSError:  # another file system, or one without links
-        try:
+        with as_storage_failure(f"read {path.name}"):
             content = path.read_bytes()
-        except OSError as error:
-            raise os_failure(f"read {path.name}", error) from error
         write_durably(target, content)

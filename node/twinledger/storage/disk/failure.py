@@ -9,6 +9,8 @@ marked them clean, so that a second fsync succeeds over lost data (Rebello et al
 """
 
 import errno
+from collections.abc import Iterator
+from contextlib import contextmanager
 from enum import IntEnum
 from typing import Final
 
@@ -93,6 +95,15 @@ def os_failure(action: str, error: OSError) -> StorageFailure:
     if error.errno in _NO_MORE_FILES:
         return OutOfFiles(f"Could not {action}: {error}.")
     return StorageFailure(f"Could not {action}: {error}.", full=error.errno in _FULL)
+
+
+@contextmanager
+def as_storage_failure(action: str) -> Iterator[None]:
+    """Turns an OSError into a StorageFailure; `action` completes 'could not'."""
+    try:
+        yield
+    except OSError as error:
+        raise os_failure(action, error) from error
 
 
 class DataDamaged(LedgerError):  # noqa: N818 - named as its code is

@@ -16,7 +16,7 @@ from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.durable_file import share_file
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import as_storage_failure, os_failure
 from twinledger.storage.folder.data_folder import DataFolder, Stores
 from twinledger.storage.snapshots.files import is_chunk
 
@@ -109,7 +109,7 @@ def copy_folder(source: Path, target: Path) -> None:
     Raises:
         StorageFailure: the disk failed or is full.
     """
-    try:
+    with as_storage_failure(f"copy {source.name}"):
         target.mkdir()
         for path in sorted(source.iterdir()):
             if path.is_dir():
@@ -118,5 +118,3 @@ def copy_folder(source: Path, target: Path) -> None:
                 share_file(path, target / path.name)
             elif path.is_file() and path.name not in _LEFT_OUT:
                 shutil.copyfile(path, target / path.name)
-    except OSError as error:
-        raise os_failure(f"copy {source.name}", error) from error

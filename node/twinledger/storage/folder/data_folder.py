@@ -35,7 +35,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.chain.store import KEPT_HEIGHTS, ChainStore
 from twinledger.storage.disk.database import CheckRead
 from twinledger.storage.disk.durable_file import write_durably
-from twinledger.storage.disk.failure import damaged, os_failure
+from twinledger.storage.disk.failure import as_storage_failure, damaged, os_failure
 from twinledger.storage.disk.room import (
     MIN_FREE_BYTES,
     RESERVE_BYTES,
@@ -286,13 +286,11 @@ class DataFolder:
 def _make_directory(path: Path) -> None:
     """Creates the directory and its missing parents durably."""
     missing = [folder for folder in (path, *path.parents) if not folder.exists()]
-    try:
+    with as_storage_failure(f"make the folder {path}"):
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         for folder in missing:
             sync_directory(folder.parent)
         occupied = any(path.iterdir())
-    except OSError as error:
-        raise os_failure(f"make the folder {path}", error) from error
     if occupied:
         detail = f"{path} is not empty"
         if _is_half_created(path):
@@ -320,10 +318,8 @@ def _count_boot(path: Path) -> int:
 
 
 def _lock(path: Path) -> int:
-    try:
+    with as_storage_failure("lock the data folder"):
         lock = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
-    except OSError as error:
-        raise os_failure("lock the data folder", error) from error
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError as error:

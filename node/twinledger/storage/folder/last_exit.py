@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, Self
 
 from twinledger.storage.disk.durable_file import write_durably
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import as_storage_failure
 
 _FILE_BYTES: Final = 8192
 _TEXT_CHARACTERS: Final = 400
@@ -57,13 +57,10 @@ def write_last_exit(path: Path, last_exit: LastExit) -> None:
         StorageFailure: the disk failed or is full.
     """
     text = json.dumps(asdict(last_exit.shortened()), indent=2, ensure_ascii=False)
-    try:
-        with path.open("r+b") as file:
-            file.write(text.encode(errors="replace").ljust(_FILE_BYTES - 1) + b"\n")
-            file.flush()
-            os.fsync(file.fileno())
-    except OSError as error:
-        raise os_failure(f"write {path.name}", error) from error
+    with as_storage_failure(f"write {path.name}"), path.open("r+b") as file:
+        file.write(text.encode(errors="replace").ljust(_FILE_BYTES - 1) + b"\n")
+        file.flush()
+        os.fsync(file.fileno())
 
 
 def read_last_exit(path: Path) -> LastExit | None:

@@ -21,7 +21,7 @@ from typing import Final
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.durable_file import share_file, write_durably
-from twinledger.storage.disk.failure import os_failure
+from twinledger.storage.disk.failure import as_storage_failure, os_failure
 from twinledger.storage.snapshots.format import (
     Manifest,
     Pair,
@@ -314,7 +314,7 @@ class SnapshotFolder:
             StorageFailure: the disk failed or is full.
         """
         path = self._path_of(snapshot.manifest)
-        try:
+        with as_storage_failure("keep a snapshot"):
             if self.is_damaged(snapshot.manifest):
                 shutil.rmtree(path)
             if not path.exists():
@@ -324,8 +324,6 @@ class SnapshotFolder:
             for old in whole:
                 if old in whole[:-KEPT] or (old / _DAMAGED).exists():
                     shutil.rmtree(old)
-        except OSError as error:
-            raise os_failure("keep a snapshot", error) from error
         return SnapshotFiles(path, snapshot.manifest)
 
     def _path_of(self, manifest: Manifest) -> Path:
@@ -372,10 +370,8 @@ def _name(number: int) -> str:
 
 
 def _make(path: Path) -> None:
-    try:
+    with as_storage_failure(f"make the folder {path.name}"):
         path.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        raise os_failure(f"make the folder {path.name}", error) from error
 
 
 def _read(path: Path) -> bytes:

@@ -18,7 +18,7 @@ from twinledger.execution.step import genesis_block
 from twinledger.files.durable import sync_directory
 from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.disk.durable_file import write_durably
-from twinledger.storage.disk.failure import damaged, os_failure
+from twinledger.storage.disk.failure import as_storage_failure, damaged, os_failure
 from twinledger.storage.log.records import Position
 from twinledger.storage.log.store import LogStore
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
@@ -99,11 +99,9 @@ def finish_switch(folder: Path, chain_id: bytes) -> None:
     position = Position(Index(manifest.height), Term(manifest.term), manifest.entry_hash)
     LogStore.restart(folder / "log", folder / "log.marker", chain_id, position)
     swap_chain(folder)
-    try:
+    with as_storage_failure(f"remove {INTENT}"):
         (folder / INTENT).unlink()
         sync_directory(folder)
-    except OSError as error:
-        raise os_failure(f"remove {INTENT}", error) from error
 
 
 def swap_chain(folder: Path) -> None:
@@ -115,16 +113,12 @@ def swap_chain(folder: Path) -> None:
     fresh, chain = folder / _NEW, folder / "chain"
     if not fresh.exists():
         return
-    try:
+    with as_storage_failure("put the new chain in its place"):
         shutil.rmtree(chain, ignore_errors=True)
         fresh.rename(chain)
         sync_directory(folder)
-    except OSError as error:
-        raise os_failure("put the new chain in its place", error) from error
 
 
 def _sync(path: Path) -> None:
-    try:
+    with as_storage_failure(f"sync the folder {path.name}"):
         sync_directory(path)
-    except OSError as error:
-        raise os_failure(f"sync the folder {path.name}", error) from error

@@ -6,7 +6,7 @@ import pytest
 
 from twinledger.client.records.chain import Block
 from twinledger.demos.water.chain import ChainBroken, read_block
-from twinledger.ledger.header import BlockHeader, Height
+from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Event, EventKind, Outcome, Receipt
 from twinledger.ledger.transaction import transaction_id
 from twinledger.ledger.trees.merkle import tree_hash
@@ -30,7 +30,7 @@ def make_block(outcomes: list[Outcome], bodies: list[bytes] = BODIES) -> block_p
     ]
     encoded = [receipt.encode() for receipt in receipts]
     header = BlockHeader(
-        height=Height(7),
+        height=7,
         term=2,
         time_us=5,
         parent_hash=PARENT,

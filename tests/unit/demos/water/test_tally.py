@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from twinledger.demos.water.tally import BlockContents, NodeChain, count_blocks, tally
+from twinledger.demos.water.tally import BlockContents, NodeChain, Tally, count_blocks, tally
 
 IDS = [bytes([number]) * 32 for number in range(1, 7)]
 NODES = ["utility-1", "maintenance-1", "sensors-1", "regulator-1"]
@@ -24,9 +24,13 @@ def chains(**other: list[BlockContents]) -> dict[str, NodeChain]:
     return {node: count_blocks(chain) for node, chain in (same | changed).items()}
 
 
+def is_clean(result: Tally) -> bool:
+    return result.heads_equal and not result.lost and not result.duplicated
+
+
 def test_a_clean_run_is_clean() -> None:
     result = tally(IDS, chains())
-    assert result.clean
+    assert is_clean(result)
     assert (result.acknowledged, result.confirmed, result.updates) == (6, 6, 6)
     assert not result.lost
     assert not result.duplicated
@@ -38,7 +42,7 @@ def test_one_transaction_hidden_on_one_node_is_lost(hidden: bytes, node: str) ->
     result = tally(IDS, chains(**{node: blocks(*kept)}))
     assert result.lost == {hidden}
     assert result.confirmed == 5
-    assert not result.clean
+    assert not is_clean(result)
 
 
 @given(st.sampled_from(IDS), st.sampled_from(NODES))
@@ -48,11 +52,11 @@ def test_one_transaction_with_two_effects_on_one_node_is_duplicated(
     result = tally(IDS, chains(**{node: blocks([], IDS[:3], [*IDS[3:], doubled])}))
     assert result.duplicated == {doubled}
     assert not result.lost
-    assert not result.clean
+    assert not is_clean(result)
 
 
 def test_a_transaction_nobody_acknowledged_may_be_found_but_not_twice() -> None:
-    assert tally(IDS[:5], chains()).clean
+    assert is_clean(tally(IDS[:5], chains()))
     twice = {node: blocks([], IDS[:3], [*IDS[3:], IDS[5]]) for node in NODES}
     spoilt = {node: count_blocks(chain) for node, chain in twice.items()}
     assert tally(IDS[:5], spoilt).duplicated == {IDS[5]}
@@ -61,11 +65,11 @@ def test_a_transaction_nobody_acknowledged_may_be_found_but_not_twice() -> None:
 def test_nodes_with_different_heads_are_not_clean() -> None:
     result = tally(IDS, chains(sensors_1=blocks([], IDS[:3], IDS[3:], fork=b"!")))
     assert not result.heads_equal
-    assert not result.clean
+    assert not is_clean(result)
 
 
 def test_nodes_at_different_heights_are_not_clean() -> None:
-    assert not tally(IDS, chains(sensors_1=blocks([], IDS[:3], IDS[3:], []))).clean
+    assert not is_clean(tally(IDS, chains(sensors_1=blocks([], IDS[:3], IDS[3:], []))))
 
 
 def test_a_missing_block_is_refused() -> None:
