@@ -158,6 +158,7 @@ CHANGE = "operations[0].changes[1]"
         ({"\x1b": 1}, Code.BAD_REQUEST, "\\u001b"),
         ({"operations": [{}]}, Code.UNKNOWN_OPERATION, "operations[0].operation"),
         (update(section="left"), Code.BAD_REQUEST, f"{CHANGE}.section"),
+        (update(delete=1), Code.BAD_REQUEST, f"{CHANGE}.delete"),
         (update(set=1, delete=True), Code.BAD_REQUEST, f"{CHANGE}.delete"),
         (update(set={"a": [float("inf")]}), Code.NOT_FINITE, f"{CHANGE}.set.a[0]"),
         (update(set=[{"$time_us": 2**63}]), Code.BAD_VALUE, f"{CHANGE}.set[0]"),
