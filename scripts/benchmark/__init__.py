@@ -1,8 +1,9 @@
-"""The benchmark behind scripts/bench: this ledger and etcd under one load on one machine.
+"""The benchmarks behind scripts/bench, chiefly this ledger and etcd under the same load.
 
-Both get the same closed loop from the same process: so many writes of 256 bytes in flight, a new
-one as soon as one is answered. Nothing here is a test: it measures and prints, and judges nothing.
-It is no part of the package that is installed.
+Both are driven by the same closed loop from one process on one machine: a fixed number of 256-byte
+writes in flight, and a new one as soon as one is answered. Nothing here is a test: it measures and
+prints, and never fails on a figure. It is not part of the installed package.
 
-Read in this order: load (the loop), signatures (the bound), etcd and ledger (what is driven), main.
+Read in this order: load (the loop), signatures (the upper bound), etcd and ledger (the systems
+under load), main.
 """

@@ -1,8 +1,8 @@
-"""How fast a chain is audited.
+"""Measures how fast a chain is audited.
 
     scripts/bench audit --blocks 20000
 
-It makes a chain of one transaction a block straight in the stores of a folder, without a cluster,
+It writes a chain with one transaction per block directly into a folder's stores, without a cluster,
 and audits it: everything is executed, checked and compared.
 """
 
@@ -20,9 +20,9 @@ from twinledger.maintenance.auditing.audit import audit_folder
 @click.option("--blocks", default=20_000, show_default=True)
 @click.option("--twins", default=1000, show_default=True)
 def main(blocks: int, twins: int) -> None:
-    """Makes a chain, audits it, prints the rate."""
-    with tempfile.TemporaryDirectory() as place:
-        folder, started = Path(place) / "data", time.monotonic()
+    """Builds a chain, audits it and prints the rate."""
+    with tempfile.TemporaryDirectory() as directory:
+        folder, started = Path(directory) / "data", time.monotonic()
         chain = Chain.create(folder, kept_heights=256)
         chain.grow(blocks, twins)
         chain.close()

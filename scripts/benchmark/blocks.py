@@ -52,16 +52,16 @@ from twinledger.v1.operation_pb2 import Operation
 GOAL_S: Final = 0.5
 _TWINS: Final = 2_500
 _FULL: Final = "full"
-"""The twin that has as many properties as it may."""
+"""The twin with the maximum number of properties."""
 _LARGE: Final = "large"
-"""The twin with a value as large as a transaction may be."""
+"""The twin with a value of nearly the maximum transaction size."""
 _DEEP: Final = "/".join("abcdefg")
 _NAMES: Final = ["utility", *[f"m{number:02}" for number in range(1, MEMBERS_MAX)]]
-_STRANGERS: Final = [admin_of(name) for name in _NAMES[1 : DEFAULT_LIMITS.max_authors]]
+_OTHER_ADMINS: Final = [admin_of(name) for name in _NAMES[1 : DEFAULT_LIMITS.max_authors]]
 _RULE: Final = Rule(
     PolicyPath("reported/p"), Subject.parse("everyone"), Effect.GRANT, Permission.READ
 )
-"""One of every policy."""
+"""A rule that every policy contains."""
 
 Authors = Callable[[int], Sequence[Signer]]
 
@@ -70,9 +70,9 @@ def _alone(_number: int) -> Sequence[Signer]:
     return [ADMIN]
 
 
-def _with_strangers(_number: int) -> Sequence[Signer]:
-    """Of as many authors as there may be, the last one is the one who may do it."""
-    return [*_STRANGERS, ADMIN]
+def _with_other_admins(_number: int) -> Sequence[Signer]:
+    """Returns the maximum number of authors, of whom only the last has permission."""
+    return [*_OTHER_ADMINS, ADMIN]
 
 
 def _each_member(number: int) -> Sequence[Signer]:
@@ -81,11 +81,11 @@ def _each_member(number: int) -> Sequence[Signer]:
 
 @dataclass(frozen=True, slots=True)
 class Attack:
-    """Transactions of one kind, without end."""
+    """An endless series of transactions of one kind."""
 
     name: str
     operations: Callable[[int], Sequence[Operation]]
-    """Of the n-th transaction."""
+    """Returns the operations of the n-th transaction."""
     authors: Authors = _alone
     refused: bool = False
 
@@ -104,8 +104,8 @@ def _many(
     return lambda number: [operation(number * size + each) for each in range(size)]
 
 
-def _turning(number: int) -> Operation:
-    """A property comes and goes as deep as may be, then where its outermost folder was."""
+def _deep_then_shallow(number: int) -> Operation:
+    """Returns an update that sets and deletes a deeply nested property, then its top path."""
     deep = f"{_DEEP}/{number}"
     return _update(
         number,
@@ -135,15 +135,15 @@ TWINS: Final = (
     Attack(
         "update by many authors",
         lambda n: [_update(n, op.set_property("p", n))],
-        _with_strangers,
+        _with_other_admins,
     ),
     Attack(
         "update of many properties by many authors",
         lambda n: [_update(n, *[op.set_property(f"q{each}", n) for each in range(100)])],
-        _with_strangers,
+        _with_other_admins,
     ),
     Attack("update in a full tree", lambda n: [_in_full_tree(n)]),
-    Attack("update above and below one another", _many(_turning, 20)),
+    Attack("update above and below one another", _many(_deep_then_shallow, 20)),
     Attack("update with large values", lambda n: [_update(n, op.set_property("p", [n] * 9_000))]),
     Attack(
         "increment of a large value, refused",
@@ -176,21 +176,21 @@ TWINS: Final = (
             op.transfer_twin(_twin(n), _NAMES[1]),
             op.transfer_twin(_twin(n), "utility"),
         ],
-        lambda _: [ADMIN, _STRANGERS[0]],
+        lambda _: [ADMIN, _OTHER_ADMINS[0]],
     ),
 )
 
 
 def _consortium(chain: Chain) -> Iterator[Attack]:
-    """What needs to know the consortium."""
+    """Yields the attacks that depend on the consortium's state."""
     consortium, chain_id = load_consortium(chain.stores.chain), chain.genesis.chain_id
     ground = _ground(chain)
 
     def rotate(number: int) -> list[Operation]:
         identity = IdentityName(f"{_NAMES[number % MEMBERS_MAX]}/a01")
         new, (admin,) = _signing_key(f"new {number}"), _each_member(number)
-        made = endorse_admin(consortium, chain_id, admin, identity, new.public_key)
-        return [rotate_key(identity, new.public_key, made, prove_key(new, identity))]
+        endorsement = endorse_admin(consortium, chain_id, admin, identity, new.public_key)
+        return [rotate_key(identity, new.public_key, endorsement, prove_key(new, identity))]
 
     def move(number: int) -> list[Operation]:
         return [update_node(f"{_NAMES[number % MEMBERS_MAX]}-1", peer_address=f"h:{number + 1}")]
@@ -246,8 +246,8 @@ def _full_policy() -> bytes:
     return policy.encode()
 
 
-def _founded(folder: Path) -> Chain:
-    """A chain of the largest consortium, with twins of full policies and one of full size."""
+def _create_chain(folder: Path) -> Chain:
+    """Creates a chain of the largest consortium, with full policies and one full-size twin."""
     chain = Chain.create(folder, members=list(map(_largest_member, count(), _NAMES)))
     twins = [op.create_twin(_twin(number), op.changes_of({"p": 0})) for number in range(_TWINS)]
     full = [op.set_property(f"p{number}", 0) for number in range(DEFAULT_LIMITS.max_properties)]
@@ -259,7 +259,7 @@ def _founded(folder: Path) -> Chain:
         _append(chain, [_signed(chain, operations, [ADMIN], 0)])
     _append(chain, [_signed(chain, [propose(_ground(chain), _rules(0))], [ADMIN], 0)])
     chain.close()
-    # Putting rule after rule would take minutes; only their twins' updates read them here.
+    # Adding the rules one by one would take minutes. Here only updates of their twins read them.
     policy = _full_policy()
     database = Database(folder / "chain", REBUILD_CHAIN, cache_bytes=1 << 20)
     keys = [STATE_PREFIX + policy_key(TwinId(_twin(number))) for number in range(_TWINS)]
@@ -289,17 +289,17 @@ def _signed(
 
 
 def _full_block(chain: Chain, attack: Attack) -> list[bytes]:
-    """As many transactions as the limits have room for."""
+    """Returns as many transactions as the limits allow in one block."""
     limits = DEFAULT_LIMITS
-    taken, size, work = list[bytes](), 0, 0
+    transactions, size, work = list[bytes](), 0, 0
     for number in range(limits.max_block_transactions):
         operations, authors = attack.operations(number), attack.authors(number)
         raw = _signed(chain, operations, authors, number)
         size, work = size + len(raw), work + work_of(parse(raw, limits))
         if size > limits.max_block_bytes or work > limits.max_block_work:
             break
-        taken.append(raw)
-    return taken
+        transactions.append(raw)
+    return transactions
 
 
 def _append(chain: Chain, transactions: Sequence[bytes]) -> Execution:
@@ -315,17 +315,17 @@ def _body(chain: Chain, transactions: Sequence[bytes]) -> bytes:
 
 
 def _seconds(chain: Chain, transactions: Sequence[bytes]) -> float:
-    """The time of this thread to execute a block, the better of two; signatures were checked."""
+    """Returns the thread time to execute a block, best of two, without signature checks."""
     limits, chain_id, store = DEFAULT_LIMITS, chain.genesis.chain_id, chain.stores.chain
     prepared = [prepare(raw, limits, chain_id) for raw in transactions]
     block = Block.decode(1, EntryKind.BLOCK, _body(chain, transactions))
-    parent, taken = Parent.of(store.header(chain.height)), list[float]()
+    parent, durations = Parent.of(store.header(chain.height)), list[float]()
     for _ in range(2):
         gc.collect()
         started = time.thread_time()
         step(parent, store, block, chain_id, prepared=prepared)
-        taken.append(time.thread_time() - started)
-    return min(taken)
+        durations.append(time.thread_time() - started)
+    return min(durations)
 
 
 def _resident_mb() -> float:
@@ -335,13 +335,13 @@ def _resident_mb() -> float:
 
 @click.command()
 def main() -> None:
-    """Print the time of the slowest block of each kind, and what memory policies take."""
+    """Prints the time of the slowest block of each kind, and the memory that policies use."""
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
-        chain = _founded(Path(folder) / "data")
-        before = _resident_mb()
+        chain = _create_chain(Path(folder) / "data")
+        initial_mb = _resident_mb()
         for _ in range(_CACHE_BLOCKS):
             _append(chain, _full_block(chain, POLICIES))
-        grown = _resident_mb() - before
+        grown = _resident_mb() - initial_mb
         click.echo(f"\nThe slowest blocks at the default limits (goal: under {GOAL_S:.1f} s)\n")
         click.echo("| operation | transactions | KiB | ms | half as many, ms |")
         click.echo("|---|--:|--:|--:|--:|")

@@ -1,4 +1,4 @@
-"""Makes real chains fast: signed transactions, executed straight into the stores of a folder."""
+"""Builds real chains quickly, by executing signed transactions directly into a folder's stores."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -34,12 +34,12 @@ from twinledger.v1 import operation_pb2
 NODE = NodeId("utility-1")
 TIME_US = 1_795_000_000_000_000
 BLOCK_US = 120_000_000
-"""So that even the shortest lifetime of transactions that may be agreed on lets blocks go soon."""
+"""Long enough that blocks can soon be pruned, even given the minimum transaction lifetime."""
 _AT_ONCE = 100
 
 
 def admin_of(name: str) -> Signer:
-    """A member's one admin."""
+    """Returns the only admin of a member."""
     key = SigningKey.load(name.encode().ljust(32, b"-"))
     return Signer(IdentityName(f"{name}/admin"), key)
 
@@ -48,12 +48,12 @@ ADMIN = admin_of("utility")
 
 
 def witness_key(name: str) -> SigningKey:
-    """The key that the node of a member signs heads with."""
+    """Returns the key with which a member's node signs heads."""
     return SigningKey.load(name.encode().ljust(32, b"."))
 
 
 def member(name: str, peer: str = "127.0.0.1:1", client: str = "127.0.0.1:2") -> Member:
-    """A member with one node and one admin."""
+    """Returns a member with one node and one admin."""
     node = Node(
         node_id=NodeId(f"{name}-1"),
         peer_address=peer,
@@ -83,7 +83,7 @@ class Chain:
         lifetime_us: int = 3_600 * BLOCK_US,
         members: Sequence[Member] = (),
     ) -> "Chain":
-        """Make a folder with the block of genesis; the first member is the one that acts."""
+        """Creates a folder with the genesis block. The first member signs the transactions."""
         members = members or [member("utility")]
         genesis = Genesis.parse(
             build("chains", TIME_US, members, Limits(max_lifetime_us=lifetime_us))
@@ -96,18 +96,18 @@ class Chain:
         return chain
 
     def begin(self) -> None:
-        """Write the block of genesis."""
+        """Writes the genesis block."""
         self.stores.chain.apply(genesis_block(self.genesis))
 
     @classmethod
     def open(cls, path: Path, *, kept_heights: int = 16) -> "Chain":
-        """Open a folder that was made here."""
+        """Opens a folder made by `create`."""
         folder = DataFolder.open(path, reserve_bytes=1 << 20)
         stores = folder.open_stores(kept_heights=kept_heights)
         return cls(folder, stores, Genesis.parse(folder.genesis))
 
     def sign(self, height: int, *operations: operation_pb2.Operation, salt: int = 0) -> bytes:
-        """A transaction for the block of a height, by the one admin."""
+        """Returns a transaction, signed by the admin, for the block at a height."""
         return sign(
             self.genesis.chain_id,
             [ADMIN],
@@ -122,34 +122,34 @@ class Chain:
         return self.stores.chain.applied_height or 0
 
     def configuration(self) -> Execution:
-        """Order a configuration entry, which is an empty block."""
+        """Appends and executes a configuration entry, which is an empty block."""
         (done,) = self.extend([(EntryKind.CONFIGURATION, Configuration((NODE,)).encode())])
         return done
 
     def extend(self, contents: Sequence[tuple[EntryKind, bytes]]) -> list[Execution]:
-        """Order entries in one synced write, and execute them."""
+        """Appends entries in one synced write, and executes them."""
         log, first = self.stores.log, self.height + 1
         rolling, entries = log.hash(Index(first - 1)), list[Entry]()
         term = max(
             Term(1), log.term(Index(first - 1))
-        )  # a recovery's first entry is of a later one
+        )  # the first entry after a recovery has a later term
         for index, (kind, payload) in enumerate(contents, first):
             entries.append(make_entry(rolling, Index(index), term, kind, payload))
             rolling = entries[-1].hash
         vote = HardState(Term(1), NODE) if first == 1 else None
-        # As in a running node: that these are committed is on the disk with the next write only.
+        # As in a running node, the commit index of these entries is stored only by the next write.
         log.write(Persist(1, vote, None, tuple(entries), Index(first - 1), ()))
         return [self.execute(entry) for entry in entries]
 
     def change_witness_key(self, key: MessageSigner, node_id: NodeId = NODE) -> Execution:
-        """Order a block in which the admin gives the node another witness key."""
+        """Appends a block in which the admin gives the node a new witness key."""
         height, consortium = self.height + 1, load_consortium(self.stores.chain)
         chain_id = self.genesis.chain_id
-        made = endorse_witness(consortium, chain_id, ADMIN, node_id, key.public_key, node_id)
+        endorsement = endorse_witness(consortium, chain_id, ADMIN, node_id, key.public_key, node_id)
         change = update_node(
             node_id,
             witness_key=key.public_key,
-            endorsement=made,
+            endorsement=endorsement,
             witness_key_proof=prove_key(key, node_id),
         )
         body = encode_body(TIME_US + height * BLOCK_US, [self.sign(height, change)])
@@ -157,19 +157,19 @@ class Chain:
         return done
 
     def execute(self, entry: Entry) -> Execution:
-        """Execute an entry of the log."""
+        """Executes a log entry."""
         parent = Parent.of(self.stores.chain.header(self.height))
         done = step(parent, self.stores.chain, Block.of(entry), self.genesis.chain_id)
         self.stores.chain.apply(done)
         return done
 
     def close(self) -> None:
-        """Close stores and folder."""
+        """Closes the stores and the folder."""
         self.stores.close()
         self.folder.close()
 
     def grow(self, blocks: int, twins: int = 8) -> None:
-        """Blocks of every kind of operation, one transaction each but for the first."""
+        """Appends blocks of mixed operations; all but the first have one transaction."""
         names = [f"pump-{number}" for number in range(twins)]
         last = self.height + blocks
         while self.height < last:
@@ -188,6 +188,6 @@ class Chain:
 def _operation(height: int, names: list[str]) -> operation_pb2.Operation:
     name, target = names[height % len(names)], names[(height + 1) % len(names)]
     if height % 40 < len(names):
-        made = op.unrelate if height // 40 % 2 else op.relate
-        return made(name, "feeds", target)
+        build_operation = op.unrelate if height // 40 % 2 else op.relate
+        return build_operation(name, "feeds", target)
     return op.update_twin(name, op.changes_of({"flow": height / 2}, {"on": height % 2 == 0}))

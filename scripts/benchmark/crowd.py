@@ -1,4 +1,4 @@
-"""One identity that asks a node for as much as it can, until it is ended. For the benchmark.
+"""A benchmark process in which one identity loads a node as heavily as it can, until killed.
 
 python -m scripts.benchmark.crowd DEVNET KIND
 """
@@ -41,11 +41,11 @@ KINDS: Final[dict[str, tuple[int, Callable[[Any], Awaitable[None]]]]] = {
     "100 watches from block 0": (100, _from_block_0),
     "900 watches of another twin": (900, _one_twin),
 }
-"""How many calls at once, and which."""
+"""For each kind of load, the number of concurrent calls and the call to make."""
 
 
 async def ask(layout: Layout, kind: str) -> None:
-    """Make the calls of a kind, each again as soon as it has ended."""
+    """Makes the calls of one kind, repeating each as soon as it ends."""
     count, call = KINDS[kind]
     node = layout.nodes[0]
     certificates = {each.node_id: each.certificates[0] for each in layout.profile.nodes}

@@ -1,10 +1,10 @@
-"""What distance costs: real nodes, with links between them that delay everything.
+"""Measures the cost of distance: real nodes, connected by links that delay all traffic.
 
     scripts/bench distance --nodes 4 --round-trips 0,150 --tries 3 --kills 2
 
-All nodes are equally far from one another. A client stands beside one of them, or is far from all.
-Figures are in round trips: the median time, less the same call's without delay in the same run, so
-that the machine's own work is left out; over one round trip.
+All nodes are equally far from one another. A client is next to one of them, or far from all.
+Figures are in round trips: the median time, minus that of the same call without delay in the same
+run (which removes the machine's own work), divided by one round trip.
 """
 
 import asyncio
@@ -37,23 +37,23 @@ from twinledger.node.configuration import ConsensusSection
 
 IN_FLIGHT: Final = 500
 _RATE_MAX: Final = 3_000.0
-"""So many writes a second are signed in advance."""
+"""The number of writes per second that are signed in advance."""
 
 _TWIN: Final = "far"
 _CHANGE: Final = update_twin(_TWIN, [increment_property("count", 1)])
 _KILLED: Final = "a write after the leader is killed"
 _FAILOVER: Final = 6
-"""In so many round trips, and an election timeout, writes go on after a leader's death."""
+"""Writes should resume within this many round trips plus an election timeout after a leader dies."""
 
 _WARM_UP_S: Final = 2.0
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """How much is measured.
+    """The extent of a run.
 
     Attributes:
-        round_trips_ms: How long a round trip takes; 0 comes first, for the others are held to it.
+        round_trips_ms: The round-trip times; 0 comes first, as the baseline for the others.
         tries: How often each call is made.
         kills: How often the leader is killed.
         seconds: How long throughput is measured.
@@ -67,12 +67,12 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """How long a call took.
+    """The timings of one kind of call.
 
     Attributes:
-        name: What was done, and where.
-        least: The round trips that it cannot do without.
-        seconds: Of each try, by the length of a round trip in milliseconds; infinite if it failed.
+        name: The call and the client's location.
+        least: The minimum number of round trips that it needs.
+        seconds: The duration of each try, by round-trip time in milliseconds; infinite on failure.
     """
 
     name: str
@@ -80,19 +80,19 @@ class Figure:
     seconds: dict[int, list[float]] = field(default_factory=dict)
 
     def round_trips(self, round_trip_ms: int) -> float:
-        """Return how many round trips the median call took."""
+        """Returns how many round trips the median call took."""
         added = median(self.seconds[round_trip_ms]) - median(self.seconds[0])
         return added / (round_trip_ms / 1000)
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What was measured with so many nodes.
+    """The measurements for one number of nodes.
 
     Attributes:
-        nodes: How many.
-        figures: The calls.
-        rates: Writes a second through the leader and through a follower, by the round trip.
+        nodes: The number of nodes.
+        figures: The timings of the calls.
+        rates: Writes per second through the leader and through a follower, by round-trip time.
     """
 
     nodes: int
@@ -102,14 +102,14 @@ class Result:
 
 @dataclass(slots=True)
 class World:
-    """A devnet and how far apart things are in it."""
+    """A devnet and the delays within it."""
 
     devnet: Devnet
     links: Links
     round_trip_s: float = 0.0
 
     def set_apart(self, round_trip_ms: int) -> None:
-        """Put all nodes at this distance from one another."""
+        """Sets the round-trip time between all nodes."""
         self.round_trip_s = round_trip_ms / 1000
         nodes = self.devnet.layout.nodes
         for near in nodes:
@@ -120,7 +120,7 @@ class World:
     def client(
         self, beside: NodeEntry | None, *, only: bool = True
     ) -> AbstractAsyncContextManager[Ledger]:
-        """Connect beside a node, with `only` to that one; or far from all."""
+        """Connects a client next to a node (with `only`, to that node alone), or far from all."""
         for node in self.devnet.layout.nodes:
             self.links.slow_clients(node.name, 0.0 if node is beside else self.round_trip_s / 2)
         layout = self.devnet.layout
@@ -132,7 +132,7 @@ class World:
         )
 
     async def ends(self) -> tuple[NodeEntry, NodeEntry]:
-        """Return the leader, and the last of its followers: no client begins there unasked."""
+        """Returns the leader and the last follower, which no client tries first by default."""
         for node in self.devnet.layout.nodes:
             self.links.slow_clients(node.name, 0.0)
         views = await self.devnet.up()
@@ -141,10 +141,10 @@ class World:
 
 
 async def measure(folder: Path, nodes: int, plan: Plan) -> Result:
-    """Measure everything at each distance."""
+    """Measures everything at each distance."""
     devnet = Devnet(create(folder, nodes, name="distance"))
     result = Result(nodes, [Figure(name, least) for name, least, _ in _CALLS], {})
-    # The news, two rounds of votes, the new leader's first entry, and the write.
+    # Noticing the failure, two rounds of votes, the new leader's first entry, and the write.
     killed = Figure(_KILLED, 4.5)
     with Links(devnet.layout, clients=True) as links:
         world = World(devnet, links)
@@ -184,7 +184,7 @@ async def _timed(call: Call) -> float:
 
 
 async def _repeated(call: Call, count: int, pause_s: float = 0.0) -> list[float]:
-    """Time a call so often, after once that does not count."""
+    """Times a call `count` times, after one warm-up call."""
     await call()
     seconds = []
     for _ in range(count):
@@ -218,7 +218,7 @@ async def _certified(world: World, count: int) -> list[float]:
 async def _read(world: World, count: int) -> list[float]:
     _, follower = await world.ends()
     async with world.client(follower) as ledger:
-        # A newer head is asked for each time: that is what reads cost that come now and then.
+        # Each read fetches a newer head, as occasional reads do.
         return await _repeated(lambda: ledger.twins.get(_TWIN), count, 1.2 * FRESH_SECONDS)
 
 
@@ -236,7 +236,7 @@ async def _connected(world: World, count: int) -> list[float]:
     return await _repeated(call, count)
 
 
-async def _got(world: World, count: int) -> list[float]:
+async def _cold_get(world: World, count: int) -> list[float]:
     async def call() -> None:
         async with world.client(None) as ledger:
             await ledger.twins.get(_TWIN)
@@ -244,7 +244,7 @@ async def _got(world: World, count: int) -> list[float]:
     return await _repeated(call, count)
 
 
-async def _got_beside(world: World, count: int) -> list[float]:
+async def _cold_get_beside(world: World, count: int) -> list[float]:
     _, follower = await world.ends()
 
     async def call() -> None:
@@ -271,7 +271,7 @@ async def _rates(world: World, seconds: float) -> tuple[float, float]:
         async with world.client(node) as ledger:
             try:
                 measured = await measure_streams(ledger, IN_FLIGHT, seconds, _WARM_UP_S, _RATE_MAX)
-            except RuntimeError as error:  # nothing was answered: the other figures still count
+            except RuntimeError as error:  # nothing was answered; the other figures remain valid
                 print(f"writes through {node.name}: {error}", file=sys.stderr)
                 rates.append(0.0)
             else:
@@ -282,16 +282,16 @@ async def _rates(world: World, seconds: float) -> tuple[float, float]:
 
 _CALLS: Final[tuple[tuple[str, float, Tries], ...]] = (
     ("write, beside the leader", 1, _written_at_leader),
-    # To the leader and back; the majority's answer, too, has to come and go meanwhile.
+    # To the leader and back, plus the leader's round trip to a majority.
     ("write, beside a follower", 2, _written_at_follower),
     ("certified write, beside the leader", 2, _certified),
     ("proven read, beside a node", 0, _read),
-    # To the leader and back, and the leader asks a majority meanwhile.
+    # To the leader and back, plus the leader's round trip to a majority.
     ("linearize(), beside a follower", 2, _linearized),
-    # TCP, TLS, and a question.
+    # TCP, TLS, and one request.
     ("connect(), far from all", 3, _connected),
-    ("twin get from a cold start, far from all", 3, _got),
-    ("twin get from a cold start, beside a node", 0, _got_beside),
+    ("twin get from a cold start, far from all", 3, _cold_get),
+    ("twin get from a cold start, beside a node", 0, _cold_get_beside),
 )
 
 
@@ -305,7 +305,7 @@ _CALLS: Final[tuple[tuple[str, float, Tries], ...]] = (
 def main(
     nodes: str, round_trips: str, tries: int, kills: int, seconds: float, as_json: bool
 ) -> None:
-    """Print what calls cost in round trips, from nodes that are far apart."""
+    """Prints the cost of calls in round trips, for nodes that are far apart."""
     lengths = sorted({0, *(int(each) for each in round_trips.split(","))})
     plan = Plan(tuple(lengths), tries, kills, seconds)
     if not as_json:
@@ -330,18 +330,18 @@ def _table(result: Result, lengths: tuple[int, ...]) -> str:
         now_ms = median(figure.seconds[0]) * 1000
         rows.append([figure.name, f"{figure.least:g}", f"{now_ms:.0f} ms", *cells])
     killed = result.figures[-1]
-    soon = (f"{_soon(killed, each)} of {len(killed.seconds[each])}" for each in lengths)
+    soon = (f"{_resumed_in_time(killed, each)} of {len(killed.seconds[each])}" for each in lengths)
     rows.append([f"within {_FAILOVER} round trips and an election timeout", "", *soon])
-    for name, place in (("leader", 0), ("follower", 1)):
-        cells = [f"{result.rates[each][place]:,.0f}" for each in lengths]
+    for name, position in (("leader", 0), ("follower", 1)):
+        cells = [f"{result.rates[each][position]:,.0f}" for each in lengths]
         rows.append([f"writes a second through the {name}", "", *cells])
     return "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
 
-def _soon(killed: Figure, round_trip_ms: int) -> int:
-    """Return after how many kills writes went on as soon as they should."""
+def _resumed_in_time(killed: Figure, round_trip_ms: int) -> int:
+    """Returns the number of kills after which writes resumed within the target time."""
     settings, round_trip_s = ConsensusSection(), round_trip_ms / 1000
-    # Far from each other nodes wait longer for a leader: see `twinledger.consensus.latency.adapt`.
+    # Distant nodes wait longer for a leader: see `twinledger.consensus.latency.adapt`.
     timeout_s = max(settings.election_ticks * settings.tick_ms / 1000, 1.5 * round_trip_s)
     bound_s = _FAILOVER * round_trip_s + timeout_s
     return sum(seconds <= bound_s for seconds in killed.seconds[round_trip_ms])

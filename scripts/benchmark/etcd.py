@@ -1,7 +1,7 @@
-"""Three etcd processes on this machine, and a client for the two calls that are needed of them.
+"""Three local etcd processes, and a client for the two calls that the benchmark needs.
 
-The client writes and reads its messages by hand (etcd's rpc.proto): key and value are fields 1 and
-2 of a PutRequest; of a StatusResponse only the header's member id and the leader are read.
+The client encodes and decodes its messages by hand (etcd's rpc.proto): key and value are fields 1
+and 2 of a PutRequest; of a StatusResponse only the header's member id and the leader are read.
 """
 
 import asyncio
@@ -29,14 +29,14 @@ _PROGRAM = shutil.which("etcd")
 
 
 def installed() -> bool:
-    """Whether this machine has etcd."""
+    """Returns whether etcd is installed."""
     return _PROGRAM is not None
 
 
 def version() -> str:
-    """What etcd calls itself."""
-    told = subprocess.run([_program(), "--version"], capture_output=True, text=True, check=True)  # noqa: S603 - our own words
-    return told.stdout.splitlines()[0]
+    """Returns etcd's version line."""
+    result = subprocess.run([_program(), "--version"], capture_output=True, text=True, check=True)  # noqa: S603 - fixed arguments
+    return result.stdout.splitlines()[0]
 
 
 def _program() -> str:
@@ -47,7 +47,7 @@ def _program() -> str:
 
 @asynccontextmanager
 async def cluster(folder: Path) -> AsyncIterator[str]:
-    """Three nodes that store in `folder`; gives the address of the one that leads."""
+    """Runs three nodes that store their data in `folder`, and yields the leader's address."""
     ports = _free_ports(2 * NODES)
     clients, peers = ports[:NODES], ports[NODES:]
     processes = [_start(folder, number, clients, peers) for number in range(NODES)]
@@ -85,7 +85,7 @@ def _start(
         "log-level": "error",
     }
     arguments = (f"--{name}={value}" for name, value in settings.items())
-    return subprocess.Popen([_program(), *arguments])  # noqa: S603 - our own words
+    return subprocess.Popen([_program(), *arguments])  # noqa: S603 - fixed arguments
 
 
 async def _await_leader(addresses: list[str]) -> str:
@@ -111,12 +111,12 @@ async def _leads(address: str) -> bool:
 
 
 def _fields(message: bytes) -> Iterator[tuple[int, int | bytes]]:
-    """The fields of a protobuf message that has only numbers and byte strings."""
+    """Yields the fields of a protobuf message that has only varints and byte strings."""
     position = 0
     while position < len(message):
         tag, position = _read_number(message, position)
         value, position = _read_number(message, position)
-        if tag & 7 == 2:  # noqa: PLR2004 - the wire type of what has a length
+        if tag & 7 == 2:  # noqa: PLR2004 - the length-delimited wire type
             yield tag >> 3, message[position : position + value]
             position += value
         else:
@@ -142,7 +142,7 @@ def _number(value: int) -> bytes:
 
 
 def put_request(key: bytes, value: bytes) -> bytes:
-    """A serialized PutRequest."""
+    """Returns a serialized PutRequest."""
     return b"\x0a" + _number(len(key)) + key + b"\x12" + _number(len(value)) + value
 
 

@@ -1,4 +1,4 @@
-"""How long a quiet consortium takes no writes after its leader is killed with SIGKILL."""
+"""Measures how long an idle consortium accepts no writes after its leader gets SIGKILL."""
 
 import time
 from dataclasses import dataclass
@@ -15,11 +15,11 @@ NODES = 4
 
 @dataclass(frozen=True, slots=True)
 class Failovers:
-    """The trials, each the time from the kill to the first write acknowledged after it, seconds."""
+    """For each trial, the seconds from the kill to the first write acknowledged after it."""
 
     outages: tuple[float, ...]
     election_timeout: float
-    """The shortest election timeout, seconds; a node draws from it to twice that."""
+    """The minimum election timeout in seconds; a node picks one between this and twice this."""
 
     @property
     def within_two(self) -> int:
@@ -28,7 +28,7 @@ class Failovers:
 
 
 async def measure(folder: Path, trials: int) -> Failovers:
-    """Kill the leader again and again, each time with all four nodes up and nothing going on."""
+    """Kills the leader repeatedly, each time with all four nodes up and idle."""
     devnet = Devnet(create(folder, NODES, name="failover"))
     try:
         await devnet.up()

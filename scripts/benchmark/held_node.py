@@ -1,6 +1,7 @@
-"""A node that writes down whatever holds its event loop. Only the benchmark starts it.
+"""A node that records what blocks its event loop. Only the benchmark starts it.
 
-One line for each turn of the loop of a millisecond or more, into `loop.jsonl` beside the settings.
+It writes one line to `loop.jsonl`, next to the settings, for each loop iteration ("turn") that
+takes a millisecond or more.
 """
 
 import asyncio
@@ -19,17 +20,17 @@ _SHORTEST_S: Final = 0.001
 
 
 class Meter(DefaultSelector):
-    """Measures the turns of a loop: from one look for news of its sockets to the next."""
+    """A selector that measures the turns of a loop: from one poll of its sockets to the next."""
 
     def __init__(self, output: TextIO) -> None:
-        """Measure from now on."""
+        """Starts measuring."""
         super().__init__()
         self._output = output
         self._began_s = time.perf_counter()
         self._longest = 0.0, ""
 
     def select(self, timeout: float | None = None) -> list[tuple[SelectorKey, int]]:
-        """End a turn, look, and begin another."""
+        """Ends a turn, polls the sockets, and begins the next turn."""
         turn_s, (callback_s, what) = time.perf_counter() - self._began_s, self._longest
         self._longest = 0.0, ""
         if max(turn_s, callback_s) >= _SHORTEST_S:
@@ -41,13 +42,13 @@ class Meter(DefaultSelector):
             self._began_s = time.perf_counter()
 
     def note(self, handle: Handle, seconds: float) -> None:
-        """Keep the longest callback of a turn."""
+        """Records a callback if it is the longest of this turn."""
         if seconds > self._longest[0]:
             self._longest = seconds, _name(handle)
 
 
 def _name(handle: Handle) -> str:
-    """Return what a callback runs. The repr of a handle would render its results too."""
+    """Returns a name for a callback. The repr of a handle would render its results too."""
     callback = handle._callback  # type: ignore[attr-defined] # noqa: SLF001
     owner = getattr(callback, "__self__", None)
     return owner.get_name() if isinstance(owner, asyncio.Task) else str(callback)[:100]
@@ -64,7 +65,7 @@ class _Measured(asyncio.DefaultEventLoopPolicy):
         meter, run_callback = Meter(self._output), Handle._run  # noqa: SLF001
 
         def run_measured(handle: Handle) -> None:
-            # The processor's time: what else runs on the machine is not this callback's doing.
+            # CPU time, so that other work on the machine is not charged to this callback.
             began_s = time.thread_time()
             try:
                 run_callback(handle)

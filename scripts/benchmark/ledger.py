@@ -1,7 +1,7 @@
-"""Three nodes of this ledger, driven through streams and call by call.
+"""Three nodes of this ledger, driven through streams and through unary calls.
 
-Transactions are signed before the clock starts: signing is the business of many devices elsewhere,
-not of the machine that orders. Every node checks every signature while the clock runs.
+Transactions are signed before the clock starts, because in practice many devices sign them, not the
+machine that orders them. Every node checks every signature while the clock runs.
 """
 
 import os
@@ -23,12 +23,12 @@ from .load import KEYS, VALUE_BYTES, Measurement, Recorder, closed_loop
 NODES = 3
 _LIFETIME_SECONDS = 600.0
 _ANSWER_SECONDS_MIN = 0.0005
-"""No write is answered faster than this, so one in flight needs no more than 2,000 a second."""
+"""No write is answered faster, so each write in flight needs at most 2,000 transactions a second."""
 
 
 @asynccontextmanager
 async def consortium(folder: Path) -> AsyncIterator[Ledger]:
-    """Three nodes that store in `folder`, with the twins to write to; a client of the leader."""
+    """Runs three nodes in `folder`, creates the twins, and yields a client of the leader."""
     devnet = Devnet(create(folder, NODES, name="benchmark"))
     try:
         leader = leader_of(await devnet.up())
@@ -47,7 +47,7 @@ async def consortium(folder: Path) -> AsyncIterator[Ledger]:
 
 
 async def create_twins(ledger: Ledger) -> None:
-    """Create the twins that are written to."""
+    """Creates the twins that the benchmark writes to."""
     await ledger.submit(*(create_twin(_twin(number)) for number in range(KEYS)))
 
 
@@ -58,7 +58,7 @@ def _twin(number: int) -> str:
 def _supply(
     ledger: Ledger, in_flight: int, seconds: float, rate_max: float
 ) -> list[SignedTransaction]:
-    """Signed writes for longer than they can last."""
+    """Returns more signed writes than the run can use."""
     rate = min(rate_max, in_flight / _ANSWER_SECONDS_MIN)
     return [
         ledger.sign(
@@ -72,7 +72,7 @@ def _supply(
 async def measure_streams(
     ledger: Ledger, in_flight: int, seconds: float, warm_up: float, rate_max: float
 ) -> Measurement:
-    """Drives SubmitStream: one stream, as many transactions a message as are waiting."""
+    """Drives SubmitStream: one stream, with all pending transactions in each message."""
     supply = iter(_supply(ledger, in_flight, seconds + warm_up, rate_max))
     recorder = Recorder(in_flight, warm_up, seconds)
     sent_at: dict[bytes, float] = {}
@@ -100,7 +100,7 @@ def _next(supply: Iterator[SignedTransaction], count: int) -> list[SignedTransac
 async def measure_unary(
     ledger: Ledger, in_flight: int, seconds: float, warm_up: float, rate_max: float
 ) -> Measurement:
-    """Drives Submit: a call for each transaction, as etcd's Put is."""
+    """Drives Submit: one call per transaction, like etcd's Put."""
     supply = _supply(ledger, in_flight, seconds + warm_up, rate_max)
 
     async def send(number: int) -> None:

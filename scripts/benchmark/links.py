@@ -1,11 +1,11 @@
-"""A small TCP proxy for each way to a node, so that tests and benchmarks can cut or lengthen it.
+"""A small TCP proxy on each link to a node, so that tests and benchmarks can cut or delay it.
 
 A node sends to another on the stream it dialled itself, so cutting the link from A to B stops A's
-messages to B and leaves B's to A alone: a one-way cut. A cut link is silent, as a lost cable is: it
-keeps its connections open and moves no byte, and what waited flows when the link heals.
+messages to B and leaves B's to A alone: a one-way cut. A cut link is silent, like an unplugged
+cable: its connections stay open but carry no bytes, and the queued data flows when the link heals.
 
-A slow link is long, not narrow: whatever arrives leaves it after the delay, however much is on its
-way.
+A slow link adds latency but does not limit bandwidth: data leaves it after the delay, however much
+is in transit.
 """
 
 import asyncio
@@ -19,15 +19,15 @@ from twinledger.devnet.creation import HOST, free_ports, toml_of
 from twinledger.devnet.layout import Layout
 
 _CLIENTS: Final = ""
-"""Stands for all clients where a node's name is asked for."""
+"""Used instead of a node's name to mean all clients."""
 
 _CHUNK: Final = 64 << 10
 _CHUNKS_MAX: Final = 1_000
-"""On their way in one direction of a connection."""
+"""The maximum number of chunks in transit in one direction of a connection."""
 
 
 class Link:
-    """The way to a node."""
+    """A proxy in front of a node."""
 
     def __init__(self, target: str, listen: str = "127.0.0.1:0") -> None:
         self._target = _host_and_port(target)
@@ -39,27 +39,27 @@ class Link:
         self._connections: set[asyncio.Task[None]] = set()
 
     async def start(self) -> None:
-        """Accept connections."""
+        """Starts accepting connections."""
         self._server = await asyncio.start_server(self._accept, sock=self._listening)
 
     async def stop(self) -> None:
-        """Accept no more, and drop those there are."""
+        """Stops accepting connections and drops the open ones."""
         self._server.close()
         for connection in self._connections:
             connection.cancel()
         await asyncio.gather(*self._connections, return_exceptions=True)
 
     def cut(self) -> None:
-        """Move no byte until `heal`."""
+        """Stops all traffic until `heal`."""
         self._whole.clear()
 
     def heal(self) -> None:
-        """Move everything, at once."""
+        """Restores traffic and removes the delay."""
         self._whole.set()
         self._delay_s = 0.0
 
     def slow(self, seconds: float) -> None:
-        """Deliver everything so much later, in both directions: a round trip takes twice that."""
+        """Delays all traffic in both directions, so a round trip takes twice `seconds`."""
         self._delay_s = seconds
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -80,7 +80,7 @@ class Link:
             writer.close()
 
     async def _carry(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
-        """Move what comes from one side to the other, until the first has hung up."""
+        """Forwards data from source to sink until the source disconnects."""
         arrived = asyncio.Queue[tuple[float, bytes]](_CHUNKS_MAX)
         async with asyncio.TaskGroup() as both:
             both.create_task(self._deliver(arrived, sink))
@@ -117,10 +117,10 @@ def _host_and_port(address: str) -> tuple[str, int]:
 
 
 class Links:
-    """All links of a devnet. Enter before the nodes start; their settings are made to use them."""
+    """All links of a devnet. Enter before the nodes start: it edits their settings to use them."""
 
     def __init__(self, layout: Layout, *, clients: bool = False) -> None:
-        """With `clients` also those from clients to nodes, which no longer go straight there."""
+        """Prepares the links between nodes and, with `clients`, those from clients to nodes."""
         self._layout = layout
         self._clients = clients
         self._loop = asyncio.new_event_loop()
@@ -139,25 +139,25 @@ class Links:
         self._loop.close()
 
     def cut(self, near: str, far: str) -> None:
-        """Silence what `near` sends to `far`."""
+        """Stops the traffic that `near` sends to `far`."""
         self._loop.call_soon_threadsafe(self._links[near, far].cut)
 
     def slow(self, near: str, far: str, seconds: float) -> None:
-        """Delay what passes between the two on near's stream, in both directions."""
+        """Delays the stream that `near` dialled to `far`, in both directions."""
         self._loop.call_soon_threadsafe(self._links[near, far].slow, seconds)
 
     def slow_clients(self, node: str, seconds: float) -> None:
-        """Delay what passes between clients and a node, in both directions."""
+        """Delays the traffic between clients and a node, in both directions."""
         self.slow(_CLIENTS, node, seconds)
 
     def isolate(self, name: str) -> None:
-        """Silence a node in both directions."""
+        """Cuts a node off from its peers in both directions."""
         for near, far in self._links:
             if name in (near, far) and near != _CLIENTS:
                 self.cut(near, far)
 
     def heal(self) -> None:
-        """Make everything whole and fast again."""
+        """Removes all cuts and delays."""
         for link in self._links.values():
             self._loop.call_soon_threadsafe(link.heal)
 
@@ -174,7 +174,7 @@ class Links:
                     peers[far.name] = link.address
             text = settings.read_text()
             if self._clients:
-                # The ledger's address stays what clients dial: the node itself listens elsewhere.
+                # Clients still dial the address on the ledger; the node itself listens elsewhere.
                 behind = f"{HOST}:{free_ports(1)[0]}"
                 self._links[_CLIENTS, near.name] = Link(behind, near.client_address)
                 text = text.replace(f'client = "{near.client_address}"', f'client = "{behind}"')

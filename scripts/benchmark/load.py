@@ -7,15 +7,15 @@ from dataclasses import dataclass
 
 VALUE_BYTES = 256
 KEYS = 1_000
-"""Writes go round so many keys or twins."""
+"""The number of keys or twins that the writes cycle through."""
 
 Send = Callable[[int], Awaitable[None]]
-"""Sends the write of a number and returns when it is answered; raises when it failed."""
+"""Sends the n-th write and returns when it is answered; raises if it failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Measurement:
-    """What one loop came to.
+    """The result of one closed loop.
 
     Attributes:
         in_flight: Writes in flight.
@@ -33,15 +33,15 @@ class Measurement:
         return len(self.latencies) / self.seconds
 
     def percentile(self, share: float) -> float:
-        """The latency, in seconds, that this share of the writes did not exceed."""
+        """Returns the latency, in seconds, that this share of the writes did not exceed."""
         return self.latencies[min(int(len(self.latencies) * share), len(self.latencies) - 1)]
 
 
 class Recorder:
-    """Keeps the latencies of what was answered after the warm-up and before the end."""
+    """Records the latencies of writes answered after the warm-up and before the end."""
 
     def __init__(self, in_flight: int, warm_up_seconds: float, seconds: float) -> None:
-        """The clock starts now."""
+        """Starts the clock."""
         self._in_flight = in_flight
         self._seconds = seconds
         self._begin = time.perf_counter() + warm_up_seconds
@@ -54,13 +54,13 @@ class Recorder:
         return time.perf_counter() >= self._end
 
     def note(self, sent_at: float) -> None:
-        """Takes note that a write sent at this time was answered now."""
+        """Records that a write sent at `sent_at` has just been answered."""
         now = time.perf_counter()
         if self._begin <= now < self._end:
             self._latencies.append(now - sent_at)
 
     def result(self) -> Measurement:
-        """The measurement.
+        """Returns the measurement.
 
         Raises:
             RuntimeError: Nothing was answered while measuring.
@@ -73,7 +73,7 @@ class Recorder:
 async def closed_loop(
     send: Send, in_flight: int, seconds: float, warm_up_seconds: float
 ) -> Measurement:
-    """Keeps `in_flight` calls of `send` under way, and measures them."""
+    """Keeps `in_flight` calls of `send` running, and measures them."""
     recorder = Recorder(in_flight, warm_up_seconds, seconds)
     numbers = iter(range(1 << 62))
 

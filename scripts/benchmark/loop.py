@@ -1,9 +1,9 @@
-"""How long single calls hold the event loop of a node, which owns consensus.
+"""Measures how long single calls block a node's event loop, which also runs consensus.
 
     scripts/bench hostile
 
-A node is given what makes reads and writes dear, and then each call once or a few times. An
-election begins when a leader has been silent for 300 ms.
+A node is filled with data that makes reads and writes expensive, and then gets each call once or a
+few times. An election begins when a leader has been silent for 300 ms.
 """
 
 import asyncio
@@ -77,14 +77,14 @@ Call = Callable[[], Awaitable[object]]
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """How long the loop was held while a call was served.
+    """How long the loop was blocked while a call was served.
 
     Attributes:
         name: The call.
-        seconds: Until it was answered.
-        callback_ms: The longest callback, in time of the processor.
-        turn_ms: The longest turn of the loop, in which it heard of nothing new.
-        what: The callback.
+        seconds: The time until it was answered.
+        callback_ms: The CPU time of the longest callback.
+        turn_ms: The longest turn of the loop, during which no socket was polled.
+        what: The name of the longest callback.
     """
 
     name: str
@@ -95,7 +95,7 @@ class Held:
 
 
 def main() -> None:
-    """Print the longest hold of each call, and how others' writes fare beside many calls."""
+    """Prints how long each call blocks the loop, and the latency of others' writes under load."""
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
         rows, crowds = asyncio.run(measure(Path(folder) / "ledger"))
     click.echo(f"\nHow long one call holds the event loop (goal: under {GOAL_MS} ms)\n")
@@ -114,9 +114,9 @@ def main() -> None:
 
 
 async def measure(folder: Path) -> tuple[list[Held], dict[str, tuple[Measurement, int]]]:
-    """Make every call at a node of a consortium of three, one of whose members is hostile."""
+    """Makes every call to one node of a consortium of three, in which one member is hostile."""
     layout = create(folder, 3, name="loop")
-    # The third node never runs: its key speaks for the hostile member.
+    # The third node never runs: the benchmark uses its key to act as the hostile member.
     devnet = Devnet(replace(layout, nodes=layout.nodes[:2]))
     measured, hostile = layout.nodes[0], layout.nodes[2]
     process = devnet.process(measured)
@@ -136,7 +136,7 @@ async def measure(folder: Path) -> tuple[list[Held], dict[str, tuple[Measurement
 
 
 async def _write_beside(layout: Layout, node: NodeEntry, kind: str) -> tuple[Measurement, int]:
-    """Write one after the other while a process of its own makes many calls.
+    """Writes sequentially while a separate process makes many calls.
 
     Returns:
         How long the writes took, and how often the leader changed.
@@ -180,24 +180,24 @@ def _connect(layout: Layout, node: NodeEntry, identity: Identity) -> Any:
 
 
 async def _fill(layout: Layout, node: NodeEntry) -> Identity:
-    """Make twins that are dear to read, and an identity from which nearly all of it is hidden."""
-    stranger = Identity.generate(f"{layout.members[1]}/device")
+    """Creates twins that are expensive to read, and returns an identity that sees almost none."""
+    outsider = Identity.generate(f"{layout.members[1]}/device")
     async with _connect(layout, node, layout.identity(f"{layout.members[1]}/admin")) as ledger:
-        await ledger.submit(admit_identity(stranger.name, stranger.key.public_key, Role.DEVICE))
+        await ledger.submit(admit_identity(outsider.name, outsider.key.public_key, Role.DEVICE))
     async with _connect(layout, node, layout.identity()) as ledger:
         number = DEFAULT_LIMITS.max_properties
         changes = [set_property(f"p{each:04}", each) for each in range(number)]
         await ledger.submit(create_twin("big", changes))
         await _submit_all(ledger, (create_twin(_twin(each)) for each in range(_RELATED)))
         await _submit_all(ledger, (relate("big", "feeds", _twin(each)) for each in range(_RELATED)))
-        await _submit_all(ledger, _policies(stranger.name))
-        reads_big = rule(f"identity:{stranger.name}", [Permission.READ])
+        await _submit_all(ledger, _policies(outsider.name))
+        reads_big = rule(f"identity:{outsider.name}", [Permission.READ])
         await ledger.submit(put_rule("big", reads_big))
-    return stranger
+    return outsider
 
 
 def _record(layout: Layout, node: NodeEntry) -> Node:
-    """Return what the ledger has of a node."""
+    """Returns a node's record from the genesis file."""
     members = Genesis.parse(layout.genesis.read_bytes()).members
     return next(each for member in members for each in member.nodes if each.node_id == node.name)
 
@@ -207,7 +207,7 @@ def _twin(number: int) -> str:
 
 
 def _policies(but: str) -> Iterator[Operation]:
-    """Fill policies with rules that let nobody read anything, and one twin that shows itself."""
+    """Yields operations that fill policies with rules for identities that do not exist."""
     for twin in range(_WITH_POLICIES):
         for number in range(DEFAULT_LIMITS.max_policy_rules):
             subject = f"identity:{but}x{number}"
@@ -221,7 +221,7 @@ async def _submit_all(ledger: Ledger, operations: Iterator[Operation]) -> None:
 
 
 async def _calls(
-    layout: Layout, node: NodeEntry, hostile: NodeEntry, stranger: Identity
+    layout: Layout, node: NodeEntry, hostile: NodeEntry, outsider: Identity
 ) -> AsyncIterator[tuple[str, Call]]:
     certificate = _record(layout, node).certificates[0].der
     admin = layout.identity()
@@ -234,7 +234,7 @@ async def _calls(
             return TokenChannel(channel, node.name, ReadTokens(identity, layout.chain_id))
 
         twins: Any = TwinServiceStub(calling(admin))
-        hidden: Any = TwinServiceStub(calling(stranger))
+        hidden: Any = TwinServiceStub(calling(outsider))
         writes: Any = LedgerServiceStub(calling(admin))
         yield "nothing", lambda: asyncio.sleep(1.0)
         big = twin_pb.GetTwinRequest(twin_id="big")
@@ -249,7 +249,7 @@ async def _calls(
         yield "Trace, as a stranger's device", lambda: hidden.Trace(trace)
         passport = ledger_pb.ProveRequest(history=ledger_pb.HistoryClaim(twin_id="big"))
         yield "Prove a passport", lambda: writes.Prove(passport)
-        yield "Submit 256 KiB with a wrong signature", _refused(writes, _spoilt(ledger))
+        yield "Submit 256 KiB with a wrong signature", _refused(writes, _badly_signed(ledger))
         small = [_update(ledger, number) for number in range(_AT_ONCE)]
         batch = ledger_pb.SubmitBatchRequest(transactions=small)
         yield "SubmitBatch of 1,000", lambda: writes.SubmitBatch(batch)
@@ -267,8 +267,8 @@ def _update(ledger: Ledger, number: int) -> bytes:
     return ledger.sign(update_twin(_twin(number), [set_property("a", number)])).raw
 
 
-def _spoilt(ledger: Ledger) -> bytes:
-    """Return a transaction as large as may be, of many small parts, whose signature is wrong."""
+def _badly_signed(ledger: Ledger) -> bytes:
+    """Returns a maximum-size transaction of many small changes, with a wrong signature."""
     changes = [set_property(f"p{number}", number % 100) for number in range(13_000)]
     raw = ledger.sign(update_twin("big", changes)).raw
     return raw[:-1] + bytes([raw[-1] ^ 1])
@@ -283,7 +283,7 @@ def _refused(writes: Any, raw: bytes) -> Call:
 
 
 async def _watch(twins: Any, until: int) -> None:
-    """Watch everything from the beginning, many times at once."""
+    """Runs many concurrent watches from the first block."""
 
     async def one() -> None:
         stream = twins.Watch(twin_pb.WatchRequest(after=twin_pb.Cursor(height=0, index=0)))
@@ -298,7 +298,7 @@ async def _watch(twins: Any, until: int) -> None:
 async def _peer_calls(
     layout: Layout, node: NodeEntry, hostile: NodeEntry, ledger: Ledger
 ) -> AsyncIterator[tuple[str, Call]]:
-    """Call as another member's node."""
+    """Yields the calls that are made as another member's node."""
     keys = NodeKeys.load(node_keys_folder(layout.path, hostile.name), _record(layout, hostile))
     certificate = _record(layout, node).certificates[0].der
     hello = peer_pb.PeerHello(node_id=hostile.name, chain_id=layout.chain_id, protocol_version=1)
@@ -317,9 +317,9 @@ async def _peer_calls(
             payload = _block(large, (4 << 20) // count)
             entries = list[Entry]()
             for number in range(count):
-                before = entries[-1].hash if entries else bytes(32)
+                previous_hash = entries[-1].hash if entries else bytes(32)
                 index = Index(height + 1 + number)
-                entries.append(make_entry(before, index, _TERM, EntryKind.BLOCK, payload))
+                entries.append(make_entry(previous_hash, index, _TERM, EntryKind.BLOCK, payload))
             append = Append(
                 *ends, _TERM, Index(height), Term(1), bytes(32), tuple(entries), Index(0)
             )
@@ -327,19 +327,19 @@ async def _peer_calls(
 
 
 def _large(ledger: Ledger, number: int) -> bytes:
-    """Return a transaction nearly as large as may be."""
+    """Returns a transaction of nearly the maximum size."""
     value = bytes(_LARGE_BYTES - 1024)
     return ledger.sign(update_twin(_twin(number), [set_property("large", value)])).raw
 
 
 def _block(transactions: Sequence[bytes], size: int) -> bytes:
-    """Return a block of about so many bytes."""
+    """Returns a block of about `size` bytes."""
     body = BlockBody(time.time_ns() // 1000, tuple(transactions)).encode()
     return (body * (size // len(body) + 1))[:size] if size < len(body) else body + body
 
 
 async def _exchange(peer: Any, hello: peer_pb.PeerHello, append: Append) -> None:
-    """Send a message as a leader, until the node has taken it."""
+    """Sends an Append as a leader, and gives the node time to process it."""
 
     async def requests() -> AsyncIterator[peer_pb.ExchangeRequest]:
         yield peer_pb.ExchangeRequest(hello=hello)

@@ -1,4 +1,4 @@
-"""Runs the benchmark and prints what came of it."""
+"""Runs the main benchmark and prints the results."""
 
 import asyncio
 import json
@@ -24,7 +24,7 @@ STREAMS, UNARY, ETCD = "SubmitStream", "Submit", "etcd Put"
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """How long, and with how many in flight, everything is driven."""
+    """The duration of the runs and their numbers of writes in flight."""
 
     in_flight: tuple[int, ...]
     seconds: float
@@ -33,25 +33,25 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What was measured.
+    """The results of the benchmark.
 
     Attributes:
         check_seconds: The time of one signature check.
-        rows: The measurements of each way of writing, in the order of the plan.
+        rows: The measurements of each write method, in the order of the plan.
     """
 
     check_seconds: float
     rows: dict[str, list[Measurement]]
 
     def share_of_bound(self, measurement: Measurement) -> float:
-        """Which share of what signature checks allow was reached."""
+        """Returns the rate as a share of the bound set by signature checks."""
         return measurement.rate / bound(self.check_seconds, ledger.NODES)
 
-    def ratio_to_etcd(self, row: str, place: int) -> float | None:
-        """The rate over etcd's with as many in flight; None without etcd."""
+    def ratio_to_etcd(self, row: str, position: int) -> float | None:
+        """Returns the rate divided by etcd's with as many in flight, or None without etcd."""
         if ETCD not in self.rows or row == ETCD:
             return None
-        return self.rows[row][place].rate / self.rows[ETCD][place].rate
+        return self.rows[row][position].rate / self.rows[ETCD][position].rate
 
 
 @click.command()
@@ -68,7 +68,7 @@ class Report:
 def main(
     in_flight: str, seconds: float, warm_up: float, failover: int | None, as_json: bool
 ) -> None:
-    """Drive three nodes of this ledger, and of etcd where installed, with one load."""
+    """Drives three nodes of this ledger, and of etcd if installed, with the same load."""
     if failover:
         _show_failovers(failover, as_json=as_json)
         return
@@ -105,21 +105,21 @@ async def _measure(plan: Plan) -> Report:
 
 def _show_failovers(trials: int, *, as_json: bool) -> None:
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
-        found = asyncio.run(failovers.measure(Path(folder) / "ledger", trials))
+        result = asyncio.run(failovers.measure(Path(folder) / "ledger", trials))
     if as_json:
-        click.echo(json.dumps({"machine": machine(), **asdict(found)}))
+        click.echo(json.dumps({"machine": machine(), **asdict(result)}))
         return
-    ordered = sorted(found.outages)
+    ordered = sorted(result.outages)
     click.echo(machine())
     click.echo(f"writes accepted again after, s: {' '.join(f'{each:.2f}' for each in ordered)}")
     click.echo(
-        f"within two election timeouts ({2 * found.election_timeout:.2f} s):"
-        f" {found.within_two} of {trials}"
+        f"within two election timeouts ({2 * result.election_timeout:.2f} s):"
+        f" {result.within_two} of {trials}"
     )
 
 
 def machine() -> str:
-    """What this machine is, in a line."""
+    """Returns a one-line description of this machine."""
     pages, page_bytes = os.sysconf("SC_PHYS_PAGES"), os.sysconf("SC_PAGE_SIZE")
     memory = round(pages * page_bytes / 2**30)
     cores = len(os.sched_getaffinity(0))
@@ -140,13 +140,13 @@ def _show(report: Report) -> None:
     for name in ("", "in flight", "a second", "p50, ms", "p99, ms", "/ etcd", "/ bound"):
         table.add_column(name, justify="left" if not name else "right", no_wrap=True)
     for name, measurements in report.rows.items():
-        for place, measurement in enumerate(measurements):
-            table.add_row(*_cells(report, name, place, measurement))
+        for position, measurement in enumerate(measurements):
+            table.add_row(*_cells(report, name, position, measurement))
     console.print(table)
 
 
-def _cells(report: Report, name: str, place: int, measurement: Measurement) -> list[str]:
-    ratio = report.ratio_to_etcd(name, place)
+def _cells(report: Report, name: str, position: int, measurement: Measurement) -> list[str]:
+    ratio = report.ratio_to_etcd(name, position)
     return [
         name,
         str(measurement.in_flight),
@@ -171,11 +171,11 @@ def _to_json(report: Report) -> dict[str, Any]:
                 "rate": measurement.rate,
                 "p50_ms": measurement.percentile(0.5) * 1000,
                 "p99_ms": measurement.percentile(0.99) * 1000,
-                "over_etcd": report.ratio_to_etcd(name, place),
+                "over_etcd": report.ratio_to_etcd(name, position),
                 "share_of_bound": None if name == ETCD else report.share_of_bound(measurement),
             }
             for name, measurements in report.rows.items()
-            for place, measurement in enumerate(measurements)
+            for position, measurement in enumerate(measurements)
         ],
     }
 

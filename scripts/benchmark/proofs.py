@@ -1,10 +1,10 @@
-"""How large proofs are, and how long it takes to verify them, by the number of twins.
+"""Measures the size of proofs and the time to verify them, by the number of twins.
 
     scripts/bench proofs
 
-A chain of four members is executed into LevelDB; a node's code makes the bundles and the verifier
-of an auditor checks them. Beside the whole size it tells what the claim itself takes, which is all
-but the genesis file and the certificate, and the size of a file that begins at a head instead.
+A chain of four members is executed into LevelDB; the node's code builds the bundles and an
+auditor's verifier checks them. Besides the total size it reports the size of the claim alone
+(without the genesis file and the certificate), and of a bundle that starts from a trusted head.
 """
 
 import tempfile
@@ -52,16 +52,16 @@ class NoChanges:
     """The book of certificates of a consortium whose witnesses never changed."""
 
     def change(self, size: int) -> None:
-        """No certificate of any."""
+        """Returns None: no change has a certificate."""
         del size
 
     def newest_change(self, until_size: int) -> int:
-        """None up to any size."""
+        """Returns 0: there is no change up to any size."""
         del until_size
         return 0
 
     def newest_members(self, until_size: int) -> tuple[int, bytes]:
-        """The founders, up to any size."""
+        """Returns the result that means the founding members, for any size."""
         del until_size
         return 0, b""
 
@@ -76,14 +76,14 @@ class Row:
     claim: int
     from_head: int
     milliseconds: float
-    """Of the processor."""
+    """The CPU time of one verification."""
 
 
 @click.command()
 @click.option("--twins", default="1000,10000,100000", show_default=True, help="How many there are.")
 @click.option("--times", default=50, show_default=True, help="Verifications of each.")
 def main(twins: str, times: int) -> None:
-    """Measure proofs."""
+    """Measures proofs and prints a table."""
     rows: list[Row] = []
     for size in [int(number) for number in twins.split(",")]:
         with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
@@ -116,7 +116,7 @@ def _fill(chain: Chain, twins: int) -> None:
         ]
         _block(chain, *created)
     for number in range(UPDATES):
-        values = {f"sensor-{place}": float(number) for place in range(PROPERTIES - 1)}
+        values = {f"sensor-{sensor}": float(number) for sensor in range(PROPERTIES - 1)}
         _block(chain, op.update_twin(PUMP, op.changes_of(values)))
     for _ in range(5):
         _block(chain)

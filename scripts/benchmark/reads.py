@@ -1,9 +1,10 @@
-"""What a proven read costs over one that a node merely answers.
+"""Measures the cost of a proven read compared with a plain read.
 
     scripts/bench reads --in-flight 1,16 --seconds 5
 
-Both kinds are read in one run from the same three nodes, first nothing else going on, then while
-another client writes: then every proof is of a newer head, and a client checks that one first.
+Both kinds are read in one run from the same three nodes, first while they are idle, then while
+another client writes. In the second case every proof refers to a newer head, which the client must
+check first.
 """
 
 import asyncio
@@ -28,7 +29,7 @@ TWINS = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Reads:
-    """Both kinds of read with as many in flight."""
+    """The measurements of both kinds of read, with the same number in flight."""
 
     while_written: bool
     answered: Measurement
@@ -36,7 +37,7 @@ class Reads:
 
     @property
     def ratio(self) -> float:
-        """The rate of proven reads over that of answered ones."""
+        """The rate of proven reads divided by that of plain reads."""
         return self.proven.rate / self.answered.rate
 
 
@@ -45,7 +46,7 @@ class Reads:
 @click.option("--seconds", default=5.0, show_default=True, help="How long each run is measured.")
 @click.option("--warm-up", default=1.0, show_default=True, help="Seconds before that.")
 def main(in_flight: str, seconds: float, warm_up: float) -> None:
-    """Reads one twin after the other, of a thousand, and prints rates and their ratio."""
+    """Reads a thousand twins in turn, and prints both rates and their ratio."""
     numbers = tuple(int(number) for number in in_flight.split(","))
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
         rows = asyncio.run(measure(Path(folder) / "ledger", numbers, seconds, warm_up))
@@ -62,7 +63,7 @@ def main(in_flight: str, seconds: float, warm_up: float) -> None:
 async def measure(
     folder: Path, in_flight: tuple[int, ...], seconds: float, warm_up: float
 ) -> list[Reads]:
-    """Read as answered and as proven, for each number in flight, without and with writes."""
+    """Measures plain and proven reads for each number in flight, without and with writes."""
     devnet = Devnet(create(folder, NODES, name="reads"))
     try:
         await devnet.up()
@@ -108,7 +109,7 @@ def _get(ledger: Ledger) -> Callable[[int], Awaitable[None]]:
 
 @asynccontextmanager
 async def _writing(ledger: Ledger, wanted: bool) -> AsyncIterator[None]:
-    """Write one after the other, meanwhile, if wanted; a write that fails fails the run."""
+    """Writes sequentially in the background, if wanted; a failed write fails the run."""
     over = asyncio.Event()
 
     async def write() -> None:

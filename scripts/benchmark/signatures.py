@@ -1,4 +1,4 @@
-"""The bound that no ledger of this kind can pass: every node checks every signature."""
+"""The upper bound on throughput for any ledger in which every node checks every signature."""
 
 import os
 import time
@@ -11,7 +11,7 @@ _MESSAGE_BYTES = 512
 
 
 def seconds_per_check() -> float:
-    """Processor time of one signature check, as execution makes it: the best of five runs."""
+    """Returns the CPU time of one signature check as execution does it: the best of five runs."""
     key = SigningKey.generate()
     message = os.urandom(_MESSAGE_BYTES)
     signature = key.sign(message)
@@ -26,5 +26,5 @@ def _timed(public_key: bytes, message: bytes, signature: bytes) -> float:
 
 
 def bound(check_seconds: float, nodes: int) -> float:
-    """Transactions a second that the machine's cores could at most check on all its nodes."""
+    """Returns the most transactions per second that this machine could check on all its nodes."""
     return len(os.sched_getaffinity(0)) / (nodes * check_seconds)

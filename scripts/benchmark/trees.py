@@ -1,10 +1,10 @@
-"""What keeping the trees costs for each changed twin, by the number of twins.
+"""Measures the cost of updating the trees for each changed twin, by the number of twins.
 
     scripts/bench trees
 
-It changes one property each of twins at random, few and many at once, and tells the median time of
-updating the twins' own trees and the state tree, which is part of execution, and of a whole block's
-writing into LevelDB, with its values and its history.
+It changes one property in each of some random twins, few or many at once. It reports the median
+time of updating the twins' own trees and the state tree, which is part of execution, and of writing
+a whole block into LevelDB, with its values and its history.
 """
 
 import gc
@@ -41,7 +41,7 @@ PROPERTIES = [f"sensor-{number}" for number in range(8)]
 
 
 class Memory:
-    """Records and pages in dicts: the update alone."""
+    """A store that keeps records and pages in dicts, to measure the update alone."""
 
     def __init__(self) -> None:
         self._records: dict[bytes, bytes | None] = {}
@@ -49,27 +49,27 @@ class Memory:
         self._newest: Branch | None = None
 
     def tree_page(self, key: PageKey) -> Page:
-        """A page of the newest tree."""
+        """Returns a page of the newest tree."""
         return self._pages[key]
 
     def get(self, key: bytes) -> bytes | None:
-        """The newest record at a key."""
+        """Returns the newest record at a key."""
         return self._records.get(key)
 
     def tally(self, key: bytes) -> int:
-        """Updating trees counts nothing."""
+        """Fails: updating trees must not read a tally."""
         raise AssertionError(key)
 
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Updating trees reads no range: that would cost as much as there are properties."""
+        """Fails: updating trees must not scan, since that cost grows with the properties."""
         raise AssertionError(prefix)
 
     def draft(self) -> Overlay:
-        """Where the next block's changes go."""
+        """Returns an overlay for the next block's changes."""
         return Overlay(self)
 
     def timed(self, draft: Overlay) -> tuple[float, float]:
-        """The seconds of an update, and none for writing it."""
+        """Returns the seconds that the update took, and zero for writing."""
         height = self._newest.height + 1 if self._newest else 0
         started = time.perf_counter()
         done = update_trees(self, self._newest, height, draft)
@@ -83,7 +83,7 @@ class Memory:
 
 
 class Disk:
-    """A chain in LevelDB, of blocks that nothing but their writes is known of."""
+    """A chain in LevelDB whose blocks contain nothing but their writes."""
 
     def __init__(self, folder: Path) -> None:
         LogStore.create(folder / "log", folder / "marker", GENESIS_HASH)
@@ -93,11 +93,11 @@ class Disk:
         self._newest: BlockHeader | None = None
 
     def draft(self) -> Overlay:
-        """Where the next block's changes go."""
+        """Returns an overlay for the next block's changes."""
         return Overlay(self._chain)
 
     def timed(self, draft: Overlay) -> tuple[float, float]:
-        """The seconds of an update, and of storing the block."""
+        """Returns the seconds that the update took, and those of storing the block."""
         newest = self._newest
         parent = Branch(newest.state_root, newest.height) if newest else None
         started = time.perf_counter()
@@ -133,7 +133,7 @@ class Row:
 @click.option("--twins", default="1000,10000,100000", show_default=True, help="How many there are.")
 @click.option("--changes", default=2_000, show_default=True, help="Twins changed in each run.")
 def main(twins: str, changes: int) -> None:
-    """Measure the trees' cost for each changed twin."""
+    """Measures the cost of the trees for each changed twin."""
     rows: list[Row] = []
     for size in [int(number) for number in twins.split(",")]:
         rows += _measured("memory", Memory(), size, changes)
@@ -172,7 +172,7 @@ def _run(
     for _ in range(changes // at_once):
         changed, paths = source.sample(twins, at_once), [source.choice(PROPERTIES)]
         times.append(store.timed(_block_of(store, changed, paths, source)))
-    # The median: a block that waited for another process or for compaction says nothing here.
+    # Use the median: a block that waited for another process or for compaction is an outlier.
     update_us, writing_us = (median(column) * 1e6 / at_once for column in zip(*times, strict=True))
     return Row(name, len(twins), at_once, update_us, writing_us)
 
@@ -180,21 +180,21 @@ def _run(
 def _block_of(
     store: Memory | Disk, twins: list[TwinId], paths: list[str], source: random.Random
 ) -> Overlay:
-    """What a block of one update for each of these twins leaves: records, without their roots."""
+    """Returns the records, without their roots, written by one update of each of these twins."""
     draft = store.draft()
     transaction = TransactionId(source.randbytes(32))
     origin = Origin(transaction, (IdentityName("utility/gateway"),), None, 0, 1, 0).encode()
     for twin_id in twins:
-        before = find_twin(draft, twin_id) or _unborn(twin_id)
-        after = replace(before, version=before.version + 1, history_head=source.randbytes(32))
-        draft.put(twin_key(twin_id), after.encode())
+        previous = find_twin(draft, twin_id) or _new_twin(twin_id)
+        updated = replace(previous, version=previous.version + 1, history_head=source.randbytes(32))
+        draft.put(twin_key(twin_id), updated.encode())
         for path in paths:
             key = property_key(twin_id, Section.REPORTED, path)
             draft.put(key, encode_property(source.random(), origin, source.randbytes(16)))
     return draft
 
 
-def _unborn(twin_id: TwinId) -> Twin:
+def _new_twin(twin_id: TwinId) -> Twin:
     owner, zero = MemberName("utility"), bytes(32)
     return Twin(twin_id, "", owner, 0, zero, False, None, len(PROPERTIES), EMPTY, 0)
 

@@ -1,4 +1,4 @@
-"""What it costs that nodes believe each other nothing: signed votes, and bounds of every field.
+"""Measures the cost of nodes not trusting each other: signed votes, and bounds on every field.
 
 scripts/bench votes
 """
@@ -42,7 +42,7 @@ _ENDS: Final = (NodeId("node-0"), NodeId("node-1"))
 
 
 def main() -> None:
-    """Print what elections and messages take."""
+    """Prints the costs of elections and of messages."""
     click.echo("\nWhat signed votes add to an election, in processor time\n")
     click.echo("| voters | each node, ms | votes shown, bytes |\n|--:|--:|--:|")
     for voters in VOTERS:
@@ -55,7 +55,7 @@ def main() -> None:
 
 
 def election(voters: int) -> tuple[float, int]:
-    """Return what each node does more, in ms, and the size of a proof."""
+    """Returns the extra milliseconds that each node spends, and the size of a quorum proof."""
     held = {NodeId(f"node-{number}"): _credential(number) for number in range(voters)}
     records = NodeRecords(_ENDS[0], [_record(node, own) for node, own in held.items()], 0)
     signatures = NodeSignatures(_CHAIN, records, lambda: [held[_ENDS[0]]])
@@ -70,12 +70,12 @@ def election(voters: int) -> tuple[float, int]:
         return all(signatures.verify(node, signed, each) for node, each in votes.signatures)
 
     sign_ms, check_ms = (_us(work) / 1000 for work in (lambda: signatures.sign(signed), check))
-    # Consents, then votes: each is signed once by every node, and a quorum's checked by all.
+    # Pre-votes, then votes: every node signs each once and checks a quorum's signatures.
     return 2 * (sign_ms + check_ms), len(votes.encode())
 
 
 def messages() -> dict[str, Message]:
-    """Return the messages that nodes exchange for a block."""
+    """Returns the messages that nodes exchange for a block."""
     transactions = tuple(os.urandom(_TRANSACTION_BYTES) for _ in range(_TRANSACTIONS))
     payload = BlockBody(1, transactions).encode()
     entry = make_entry(bytes(32), Index(9), Term(7), EntryKind.BLOCK, payload)
@@ -90,7 +90,7 @@ def messages() -> dict[str, Message]:
 
 
 def reading_us(message: Message) -> tuple[float, float]:
-    """Return how long a message takes to read, and how much of that its bounds take."""
+    """Returns the microseconds to decode a message, and the part spent checking bounds."""
     batch = ConsensusBatch(messages=[consensus_wire.encode(message)])
     raw = ExchangeRequest(consensus=batch).SerializeToString()
     parsed = ExchangeRequest.FromString(raw)
@@ -105,7 +105,7 @@ def reading_us(message: Message) -> tuple[float, float]:
 
 
 def _us(work: Callable[[], object], times: int = 500) -> float:
-    """Return the processor time of a piece of work: the best of five runs."""
+    """Returns the CPU microseconds of a function: the best of five runs."""
     return min(_timed(work, times) for _ in range(5)) / times * 1e6
 
 
@@ -122,8 +122,8 @@ def _credential(number: int) -> Credential:
 
 
 def _record(node_id: NodeId, own: Credential) -> tuple[MemberName, Node]:
-    shown = (NodeCertificate(own.certificate, 0),)
-    return MemberName("member"), Node(node_id, "", "", True, b"", b"", shown)
+    presented = (NodeCertificate(own.certificate, 0),)
+    return MemberName("member"), Node(node_id, "", "", True, b"", b"", presented)
 
 
 if __name__ == "__main__":
