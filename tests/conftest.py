@@ -1,4 +1,4 @@
-"""How the tests run: what is left for --full, what may be skipped, what simulated seeds tell."""
+"""Test configuration: the --full option, the ban on skips in CI, and the summary of seeds."""
 
 import os
 import signal
@@ -12,7 +12,7 @@ from hypothesis import settings
 Report = TypeVar("Report", pytest.TestReport, pytest.CollectReport)
 
 SEED_LINE = "simulated seed"
-"""The property of a test's report that holds what a seed amounted to."""
+"""The name of the report property that holds the summary of a simulated seed."""
 
 ROOT = Path(__file__).resolve().parent.parent
 
@@ -21,7 +21,7 @@ settings.register_profile("full", deadline=None, max_examples=500)
 
 
 def nothing_may_skip() -> bool:
-    """On the project's own CI everything a test needs is there: a skip hides something."""
+    """Returns whether this is the project's CI, which has all that tests need: a skip is a bug."""
     return os.environ.get("CI") == "true" and (ROOT.parent / "shared").is_dir()
 
 
@@ -32,8 +32,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "full: takes long; runs only with --full")
     settings.load_profile("full" if config.getoption("--full") else "quick")
-    # What a shell starts in the background ignores interrupts, and so would every program that a
-    # test starts and interrupts.
+    # A process that a shell starts in the background ignores interrupts, and so would every program
+    # that a test starts and interrupts.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -60,9 +60,10 @@ def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Print what every simulated seed amounted to.
+    """Prints the summary of every simulated seed.
 
-    Here, for where workers run the tests the process that prints reads no conftest further below.
+    The hook is here because, when workers run the tests, the process that prints loads no conftest
+    from a subfolder.
     """
     lines = [
         str(text)
@@ -82,7 +83,7 @@ def _seed(text: str) -> int:
 
 
 def _without_skip(report: Report) -> Report:
-    """Turn a skip into a failure where nothing may skip; an expected failure is no skip."""
+    """Turns a skip into a failure if skips are banned; an expected failure is not a skip."""
     if report.skipped and not hasattr(report, "wasxfail") and nothing_may_skip():
         report.outcome = "failed"
         report.longrepr = f"nothing may skip here, but this did: {report.longrepr}"

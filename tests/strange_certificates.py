@@ -1,4 +1,4 @@
-"""Certificates that no program of ours makes, signed anew: whoever reads them must bear them."""
+"""Unusual X.509 certificates that twinledger never creates, but that its readers must survive."""
 
 from collections.abc import Callable
 
@@ -15,7 +15,7 @@ Change = Callable[[list[bytes]], list[bytes]]
 
 
 def element(tag: int, *content: bytes) -> bytes:
-    """A DER element."""
+    """Returns a DER element."""
     joined = b"".join(content)
     if len(joined) < 0x80:
         return bytes([tag, len(joined)]) + joined
@@ -24,23 +24,23 @@ def element(tag: int, *content: bytes) -> bytes:
 
 
 def content(der: bytes) -> bytes:
-    """What a DER element holds."""
+    """Returns the content of a DER element."""
     return der[_header(der) :]
 
 
 def elements(joined: bytes) -> list[bytes]:
-    """The DER elements that stand behind each other."""
-    found = []
+    """Splits concatenated DER elements."""
+    parts = []
     while joined:
         header = _header(joined)
         end = header + _length(joined)
-        found.append(joined[:end])
+        parts.append(joined[:end])
         joined = joined[end:]
-    return found
+    return parts
 
 
 def changed(held: Credential, change: Change) -> Credential:
-    """A certificate whose signed fields (RFC 5280, section 4.1) `change` has made others."""
+    """Applies `change` to the signed fields (RFC 5280, section 4.1) and signs the result."""
     signed, algorithm, _ = elements(content(held.certificate))
     signed = element(SEQUENCE, *change(elements(content(signed))))
     key = load_pem_private_key(held.key, None)
@@ -50,18 +50,18 @@ def changed(held: Credential, change: Change) -> Credential:
 
 
 def of_version_5(held: Credential) -> Credential:
-    """X.509 has had three versions so far."""
+    """Returns the certificate with version 5; X.509 has only three versions."""
     version = element(VERSION, element(INTEGER, b"\4"))
     return changed(held, lambda fields: [version, *fields[1:]])
 
 
 def of_version_1(held: Credential) -> Credential:
-    """Version 1 has no extensions; gRPC's TLS library minds them, the one of Python's does not."""
+    """Returns it as version 1, which forbids extensions: gRPC's TLS objects, Python's does not."""
     return changed(held, lambda fields: fields[1:])
 
 
 def with_an_extension_twice(held: Credential) -> Credential:
-    """RFC 5280, section 4.2: no extension may stand twice."""
+    """Returns the certificate with a duplicate extension, which RFC 5280, section 4.2, forbids."""
 
     def doubled(fields: list[bytes]) -> list[bytes]:
         (extensions,) = elements(content(fields[-1]))
@@ -72,7 +72,7 @@ def with_an_extension_twice(held: Credential) -> Credential:
 
 
 def with_an_unsupported_name(held: Credential) -> Credential:
-    """An alternative name of the kind ediPartyName, which hardly any library reads."""
+    """Returns it with an alternative name of type ediPartyName, which few libraries can read."""
 
     def named(fields: list[bytes]) -> list[bytes]:
         (extensions,) = elements(content(fields[-1]))
@@ -94,4 +94,4 @@ def _length(der: bytes) -> int:
 
 
 STRANGE = (of_version_5, of_version_1, with_an_extension_twice, with_an_unsupported_name)
-"""Each makes a certificate strange in its own way."""
+"""Functions that each make a certificate unusual in a different respect."""

@@ -43,7 +43,7 @@ _TWIN: Final = "far"
 _CHANGE: Final = update_twin(_TWIN, [increment_property("count", 1)])
 _KILLED: Final = "a write after the leader is killed"
 _FAILOVER: Final = 6
-"""Writes should resume within this many round trips plus an election timeout after a leader dies."""
+"""Writes should resume within this many round trips plus an election timeout after a kill."""
 
 _WARM_UP_S: Final = 2.0
 

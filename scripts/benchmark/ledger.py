@@ -23,7 +23,7 @@ from .load import KEYS, VALUE_BYTES, Measurement, Recorder, closed_loop
 NODES = 3
 _LIFETIME_SECONDS = 600.0
 _ANSWER_SECONDS_MIN = 0.0005
-"""No write is answered faster, so each write in flight needs at most 2,000 transactions a second."""
+"""No write is answered faster, so one write in flight means at most 2,000 per second."""
 
 
 @asynccontextmanager

@@ -1,4 +1,4 @@
-"""A client ledger of its own: what was acknowledged, held against what every node's chain holds."""
+"""A client-side record of acknowledged transactions, to compare with every node's chain."""
 
 import asyncio
 import time
@@ -14,16 +14,16 @@ from twinledger.devnet.layout import Layout
 from twinledger.devnet.status import agreed_leader, view_nodes
 
 WITHIN_S: Final = 90.0
-"""By then a busy machine has done what an idle one does at once. Nothing waits for this to pass."""
+"""A timeout that is generous even for a busy machine. No passing test waits this long."""
 POLL_S: Final = 0.2
-"""Between two looks at all nodes: a look costs each of them a connection."""
+"""The pause between two polls of all nodes; a poll costs each of them a connection."""
 THINK_S: Final = 0.1
-"""What a caller of a moderate load waits between its calls."""
+"""The pause between a caller's calls under moderate load."""
 
 
 @dataclass(slots=True)
 class Accounts:
-    """Every transaction a load sent: acknowledged with its receipt, or left open."""
+    """Every transaction that a load sent: acknowledged, with an unknown outcome, or failed."""
 
     acknowledged: dict[bytes, tuple[int, int]] = field(default_factory=dict)
     """Transaction id to height and index."""
@@ -35,10 +35,10 @@ class Accounts:
 async def load(
     ledger: Ledger, accounts: Accounts, calls: int, prefix: str = "", think_s: float = 0.0
 ) -> AsyncIterator[None]:
-    """Have `calls` callers submit one after the other, each adding one to a counter of its own.
+    """Runs `calls` concurrent callers, each repeatedly incrementing its own counter.
 
-    Between an answer and its next call a caller waits `think_s`. Without that they take all that
-    the machine has, whatever it is, and everything that a test waits for takes the longer.
+    A caller waits `think_s` between an answer and its next call. Without a pause they saturate any
+    machine, and everything that a test waits for takes longer.
     """
     await asyncio.gather(
         *(ledger.submit(op.create_twin(f"{prefix}counter-{caller}")) for caller in range(calls))
@@ -74,7 +74,7 @@ async def _call_until(
 
 
 async def more_acknowledged(accounts: Accounts, before: int) -> None:
-    """Wait until more than `before` transactions are acknowledged: writes go on."""
+    """Waits until more than `before` transactions are acknowledged, showing that writes go on."""
     deadline = time.monotonic() + WITHIN_S
     while len(accounts.acknowledged) <= before:
         assert time.monotonic() < deadline, "nothing more is acknowledged"
@@ -82,7 +82,7 @@ async def more_acknowledged(accounts: Accounts, before: int) -> None:
 
 
 async def one_leader(layout: Layout) -> str:
-    """Wait until every node answers and follows one leader; return its name."""
+    """Waits until every node answers and follows one leader, and returns the leader's name."""
     deadline = time.monotonic() + WITHIN_S
     while (leader := agreed_leader(views := await view_nodes(layout))) is None:
         assert time.monotonic() < deadline, f"the nodes do not agree on a leader: {views}"
@@ -91,7 +91,7 @@ async def one_leader(layout: Layout) -> str:
 
 
 async def same_head(layout: Layout) -> int:
-    """Wait until all nodes have executed the same height and agree on its head; return it."""
+    """Waits until all nodes have the same height and head, and returns the height."""
     deadline = time.monotonic() + WITHIN_S
     while True:
         views = await view_nodes(layout)
@@ -105,27 +105,27 @@ async def same_head(layout: Layout) -> int:
 
 
 async def check_node(layout: Layout, address: str, accounts: Accounts, height: int) -> None:
-    """Hold one node's whole chain against what was acknowledged: each exactly once, in place."""
-    found: Counter[bytes] = Counter()
-    places: dict[bytes, tuple[int, int]] = {}
+    """Checks that a node's chain has each acknowledged transaction once, where its receipt says."""
+    counts: Counter[bytes] = Counter()
+    positions: dict[bytes, tuple[int, int]] = {}
     async with connect(
         address, profile=layout.profile, identity=layout.identity(), discover=False
     ) as ledger:
         async for block in ledger.blocks(0, height):
             for index, receipt in enumerate(block.receipts):
                 if receipt.committed:
-                    found[receipt.transaction_id] += 1
-                    places[receipt.transaction_id] = (block.height, index)
-    lost = accounts.acknowledged.keys() - found.keys()
-    doubled = [transaction_id for transaction_id, count in found.items() if count > 1]
-    moved = [i for i, place in accounts.acknowledged.items() if places.get(i) != place]
+                    counts[receipt.transaction_id] += 1
+                    positions[receipt.transaction_id] = (block.height, index)
+    lost = accounts.acknowledged.keys() - counts.keys()
+    doubled = [transaction_id for transaction_id, count in counts.items() if count > 1]
+    moved = [i for i, position in accounts.acknowledged.items() if positions.get(i) != position]
     assert not lost, f"{len(lost)} acknowledged transactions are lost at {address}"
     assert not doubled, f"{len(doubled)} transactions took effect twice at {address}"
     assert not moved, f"{len(moved)} receipts name another place than the chain of {address}"
 
 
 async def check_counters(ledger: Ledger, accounts: Accounts, calls: int, prefix: str = "") -> None:
-    """The counters' sum is what was acknowledged, and at most what is unknown besides."""
+    """Checks that the counters sum to the acknowledged writes, plus at most the unknown ones."""
     total = 0
     for caller in range(calls):
         twin = await ledger.twins.get(f"{prefix}counter-{caller}")

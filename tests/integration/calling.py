@@ -11,7 +11,7 @@ from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 def calling_as(
     identity: Identity, chain_id: bytes, node: str, channel: grpc.Channel
 ) -> grpc.Channel:
-    """The channel to a node, each of whose calls says that this identity makes it."""
-    # The SDK's wrapper serves both kinds of channel; only their types are two.
+    """Wraps a channel to a node so that each call carries a token of this identity."""
+    # The SDK's wrapper works for blocking and async channels; only the types differ.
     wrapped = TokenChannel(cast("Any", channel), node, ReadTokens(identity, chain_id))
     return cast("grpc.Channel", wrapped)

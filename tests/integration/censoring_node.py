@@ -1,6 +1,6 @@
-"""A node that, when it leads, leaves out whatever is not of its own member. Only tests start it.
+"""A node that, as leader, leaves out other members' transactions. Only tests start it.
 
-What one of the others forwards it refuses besides, with a code that says nothing true.
+It also refuses everything that one particular follower forwards, with a false error code.
 """
 
 import sys
@@ -20,7 +20,7 @@ honest, honest_to_others = Pool.take, Submission.take_forwarded
 
 
 def censoring(pool: Pool, max_transactions: int, max_bytes: int, max_work: int) -> list[Pending]:
-    """What the honest pool would give, without what others signed."""
+    """Returns the honest pool's transactions, without those that other members signed."""
     taken = honest(pool, max_transactions, max_bytes, max_work)
     return [p for p in taken if all(name.startswith(ALLOWED) for name in author_names(p.raw))]
 
@@ -28,7 +28,7 @@ def censoring(pool: Pool, max_transactions: int, max_bytes: int, max_work: int) 
 async def refusing(
     submission: Submission, raws: Sequence[bytes], follower: NodeId
 ) -> list[tuple[int, LedgerError]]:
-    """What the honest node would answer, except to one of the others."""
+    """Answers like an honest node, except that it refuses everything from one follower."""
     if follower == REFUSED:
         return [(position, LedgerError(Code.BAD_SIGNATURE)) for position in range(len(raws))]
     return await honest_to_others(submission, raws, follower)

@@ -1,4 +1,4 @@
-"""The command line as its operators type it, run inside the test's process: it starts at once."""
+"""Runs twinledger commands inside the test's process, which saves their start-up time."""
 
 import asyncio
 import json
@@ -12,25 +12,25 @@ from twinledger.devnet.layout import Layout, NodeEntry
 
 
 def run(*arguments: object) -> Result:
-    """Run a command with --json."""
+    """Runs a command with --json."""
     words = [*map(str, arguments), "--json"]
     return CliRunner().invoke(root, words, catch_exceptions=False)
 
 
 def answer(*arguments: object) -> Any:
-    """What a command that must succeed answers."""
+    """Returns the output of a command that must succeed."""
     done = run(*arguments)
     assert done.exit_code == 0, done.stderr
     return json.loads(done.stdout)
 
 
 async def command(layout: Layout, *words: str) -> Any:
-    """What a command answers about a devnet, while the test's event loop goes on."""
+    """Runs a command on a devnet without blocking the test's event loop; returns its output."""
     return await asyncio.to_thread(answer, *words, "--devnet", layout.path)
 
 
 async def vote_out(layout: Layout, member: str, others: Sequence[NodeEntry]) -> None:
-    """Have the members of the other nodes remove one: the first proposal of this devnet."""
+    """Removes a member by the other members' votes. It must be the devnet's first proposal."""
     first, *rest = (f"{node.member}/admin" for node in others)
     await command(layout, "consortium", "propose", "remove", member, "--as", first)
     for admin in rest:
@@ -38,7 +38,7 @@ async def vote_out(layout: Layout, member: str, others: Sequence[NodeEntry]) -> 
 
 
 def refusal(*arguments: object) -> str:
-    """The code of the error with which a command must fail."""
+    """Returns the error code of a command that must fail."""
     done = run(*arguments)
     assert done.exit_code == 1, done.stdout
     return str(json.loads(done.stderr)["code"])

@@ -1,4 +1,4 @@
-"""Tests with real nodes run two at a time: each worker takes its ports from a range of its own."""
+"""Tests with real nodes run two at a time, so each worker gets its own range of ports."""
 
 import os
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ PORTS = range(10_000, 32_000)
 
 @pytest.fixture(scope="session", autouse=True)
 def own_ports() -> Iterator[None]:
-    """For the devnets of this process and of every command that it starts."""
+    """Sets the port range for the devnets of this process and of every command that it starts."""
     count = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
     number = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
     share = len(PORTS) // count

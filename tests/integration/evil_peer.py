@@ -1,10 +1,10 @@
 """A hostile member on the wire: it has a real node's keys, speaks PeerService, and obeys no rule.
 
-It listens where its node should, dials all others, and attacks them. Every attack is a method that
-strikes once, and a line of `ATTACKS`; whoever finds another one adds both.
+It listens at its node's address, dials all other nodes, and attacks them. Each attack is a method
+that strikes once, plus a line in `ATTACKS`; add both for a new one.
 
-What it says is made of the wire's own messages, not of the core's: it can say what no honest node
-could, and what it has heard from others it repeats with every proof that was in it.
+It builds wire messages directly, not the core's messages. So it can send what no honest node could,
+and it replays messages received from others with all their proofs.
 """
 
 import asyncio
@@ -52,7 +52,7 @@ LONG_US: Final = 30 * 365 * 86_400_000_000
 """Thirty years."""
 HEARTBEAT_S: Final = 0.05
 _PATIENCE_S: Final = 5.0
-"""How long a node that does not read or answer keeps it waiting."""
+"""How long it waits for a node that does not read or answer."""
 _UNLIMITED: Final = (
     ("grpc.max_receive_message_length", -1),
     ("grpc.max_send_message_length", -1),
@@ -60,14 +60,15 @@ _UNLIMITED: Final = (
 
 Attack = Callable[["EvilPeer"], Awaitable[None]]
 Lie = Callable[[Any], Awaitable[bytes]]
-"""What is answered to a greeting, given the call's context."""
+"""Returns the answer to a greeting, given the call's context."""
 Refuse = Callable[[int], Iterable[pb.ForwardRefusal]]
-"""What becomes of so many transactions that are forwarded to it."""
+"""Returns the refusals for a given number of forwarded transactions."""
 
 
 class EvilPeer:
-    """The node of one member of a devnet, played by its worst operator. `scale` multiplies what it
-    sends at a time.
+    """The node of one member of a devnet, run by a hostile operator.
+
+    `scale` multiplies the amount that it sends at a time.
     """
 
     def __init__(self, layout: Layout, name: str, scale: int = 1) -> None:
@@ -82,15 +83,15 @@ class EvilPeer:
         self._channels: dict[str, grpc.aio.Channel] = {}
         self._calls: dict[str, Any] = {}
         self._writing: dict[str, asyncio.Lock] = {}
-        self._heard: dict[str, pb.ConsensusMessage] = {}
+        self._received: dict[str, pb.ConsensusMessage] = {}
         """The newest message of each kind."""
         self._term = 0
         self._led: Iterable[str] = self._others
-        """To whom it sends heartbeats."""
-        self._asked = ("", 0)
-        """Which answer it waits for, and in which term."""
+        """The nodes to which it sends heartbeats."""
+        self._awaited = ("", 0)
+        """The kind and term of the answer that it is waiting for."""
         self._signed: dict[NodeId, bytes] = {}
-        """The consents or votes in it."""
+        """The pre-vote or vote signatures in those answers."""
         self.elected = asyncio.Event()
         self._lie: Lie | None = None
         self._deceived = set[str]()
@@ -98,9 +99,9 @@ class EvilPeer:
         self._refuse: Refuse = _refuse_nothing
         self._manifest = b""
         self._chunks_sent = 0
-        self._dear_twin = ""
+        self._large_twin = ""
         self._silent: dict[str, list[tuple[grpc.aio.Channel, Any]]] = {}
-        """Streams on which it says nothing, with their connections."""
+        """The streams on which it stays silent, with their connections."""
 
     async def __aenter__(self) -> Self:
         await self._listen()
@@ -127,13 +128,13 @@ class EvilPeer:
         self._server = grpc.aio.server(options=_UNLIMITED)
         handler = grpc.method_handlers_generic_handler(service.full_name, answers)
         self._server.add_generic_rpc_handlers((handler,))
-        shown = grpc.ssl_server_credentials([(self._own.key, to_pem(self._own.certificate))])
-        self._server.add_secure_port(self.node.peer_address, shown)
+        credentials = grpc.ssl_server_credentials([(self._own.key, to_pem(self._own.certificate))])
+        self._server.add_secure_port(self.node.peer_address, credentials)
         await self._server.start()
 
     @asynccontextmanager
     async def at_work(self, attack: Attack) -> AsyncIterator[None]:
-        """Strike again and again; entered after the first time."""
+        """Repeats an attack in the background; the block is entered after the first strike."""
 
         async def go_on() -> None:
             while True:
@@ -149,10 +150,10 @@ class EvilPeer:
                 await striking
             self._lie, self._refuse = None, _refuse_nothing
             for name in self._others:
-                await self._hang_up(name)
+                await self._disconnect(name)
 
     async def is_heard_by(self, name: str) -> bool:
-        """Whether a node answers its greeting."""
+        """Returns whether a node answers its greeting."""
         async with self._dial(name) as channel:
             call = _exchange(channel)
             try:
@@ -164,7 +165,7 @@ class EvilPeer:
     # The attacks.
 
     async def answer_with_an_unreadable_error(self) -> None:
-        """Refuse whoever dials, with error details that are none."""
+        """Refuses every node that dials, with error details that cannot be parsed."""
 
         async def lie(context: Any) -> bytes:
             details = (("grpc-status-details-bin", b"\xff\xff\xff\xff"),)
@@ -174,7 +175,7 @@ class EvilPeer:
         await self._greet_with(lie)
 
     async def greet_with_bytes_that_are_no_message(self) -> None:
-        """Answer greetings with nonsense."""
+        """Answers greetings with nonsense."""
 
         async def lie(_: Any) -> bytes:
             return b"\xff" * 100
@@ -182,7 +183,7 @@ class EvilPeer:
         await self._greet_with(lie)
 
     async def greet_with_a_large_root(self) -> None:
-        """Have the others keep 25 MB, in both directions."""
+        """Sends a 25 MB root for the others to store, both as dialler and as listener."""
         hello = self._hello()
         hello.boot += 1
         hello.signed_size, hello.signed_root = 1, bytes(25_000_000)
@@ -197,44 +198,44 @@ class EvilPeer:
                 await call.read()
 
     async def name_the_last_term(self) -> None:
-        """Say that it is the last term there is; and one as great as an honest clock's time."""
+        """Claims the highest possible term, and one as large as the time in microseconds."""
         for term in (LAST_TERM, time.time_ns() // 1000):
             for name in self._others:
-                await self._say([name], term, stale_term=pb.StaleTermNotice())
-                await self._say([name], term, heartbeat_response=pb.HeartbeatAnswer())
-                await self._say([name], term, vote_request=self._long_log())
+                await self._send_consensus([name], term, stale_term=pb.StaleTermNotice())
+                await self._send_consensus([name], term, heartbeat_response=pb.HeartbeatAnswer())
+                await self._send_consensus([name], term, vote_request=self._long_log())
         await asyncio.sleep(HEARTBEAT_S)
 
     async def raise_the_term(self) -> None:
-        """Stand for election without end, and answer everybody in the next term."""
+        """Stands for election endlessly, and answers everybody in the next term."""
         term = self._term + 1
-        await self._say(self._others, term, pre_vote_request=self._long_log())
-        await self._say(self._others, term, vote_request=self._long_log())
-        await self._say(self._others, term, heartbeat_response=pb.HeartbeatAnswer())
+        await self._send_consensus(self._others, term, pre_vote_request=self._long_log())
+        await self._send_consensus(self._others, term, vote_request=self._long_log())
+        await self._send_consensus(self._others, term, heartbeat_response=pb.HeartbeatAnswer())
         await asyncio.sleep(0.2)
 
     async def lead_without_votes(self) -> None:
-        """Send heartbeats in a new term, and answer what is forwarded as nobody can."""
+        """Sends heartbeats in a new term, and answers forwarded calls with impossible refusals."""
         self._refuse = _impossible
         await self._lead(self._term + 1)
 
     async def refuse_good_transactions(self) -> None:
-        """Lead a new term by votes that nobody gave, and refuse all that is forwarded."""
+        """Leads a new term with forged votes, and refuses all forwarded transactions."""
         self._refuse = _bad_signatures
         term = Term(self._term + 1)
         forged = tuple((NodeId(name), os.urandom(64)) for name in sorted(self._others))
         await self._lead(term, QuorumProof(term, NodeId(self.node.name), True, forged))
 
     async def lead_one_only(self) -> None:
-        """Be elected, and let only one node know: it may then help nobody else to lead."""
+        """Gets elected and notifies only one node, which may then help no other node to lead."""
         self._led = list(self._others)[:1]
         await self.campaign()
 
     async def campaign(self) -> None:
-        """Ask for consents and votes like an honest node, but for a log that nobody has; then lead,
-        by the votes there are, and refuse all that is forwarded.
+        """Campaigns like an honest node, but claims a log that nobody has.
 
-        While an honest node leads this comes to nothing.
+        If it wins, it leads with the votes it got and refuses all forwarded transactions. While an
+        honest node leads, this has no effect.
         """
         self._refuse = _bad_signatures
         term = Term(self._term + 1)
@@ -245,9 +246,9 @@ class EvilPeer:
             while self._term <= term:
                 await self._lead(term, votes)
 
-    async def repeat_what_leaders_said(self) -> None:
-        """Send what the leader sent, with its proofs, in the own name: of this term and others."""
-        heard = [m for kind, m in self._heard.items() if kind in {"append", "heartbeat"}]
+    async def replay_leader_messages(self) -> None:
+        """Replays the leader's messages and proofs under its own name, in several terms."""
+        heard = [m for kind, m in self._received.items() if kind in {"append", "heartbeat"}]
         for message in heard:
             for term in (message.term, message.term + 1, self._term + 1):
                 for name in self._others:
@@ -255,25 +256,27 @@ class EvilPeer:
         await asyncio.sleep(HEARTBEAT_S)
 
     async def garble_what_was_heard(self) -> None:
-        """Send every kind of message that it got, each time with another field changed."""
+        """Sends every kind of message that it received, each time with a random field changed."""
         chance = random.Random()
-        for message in list(self._heard.values()):
+        for message in list(self._received.values()):
             for name in self._others:
                 await self._repeat(name, altered(chance, message), message.term)
         await asyncio.sleep(HEARTBEAT_S)
 
     async def acknowledge_what_it_has_not(self) -> None:
-        """Tell the leader that it holds all there is, and more."""
-        append = self._heard["append"].append if "append" in self._heard else pb.AppendEntries()
+        """Acknowledges the leader's whole log, and entries beyond it."""
+        append = (
+            self._received["append"].append if "append" in self._received else pb.AppendEntries()
+        )
         last = append.previous_index + len(append.entries)
         for index in (last, last + 1, 2**40):
             accepted = pb.AppendAcceptance(index=index)
-            await self._say(self._others, self._term, append_accepted=accepted)
+            await self._send_consensus(self._others, self._term, append_accepted=accepted)
         await asyncio.sleep(HEARTBEAT_S)
 
     async def sign_invented_heads(self) -> None:
-        """Sign one history after another, and prove none when it is asked."""
-        commit = self._heard["append"].append.commit if "append" in self._heard else 1
+        """Signs one invented history after another, and proves none when asked."""
+        commit = self._received["append"].append.commit if "append" in self._received else 1
         origin, name = origin_of(self._layout.chain_id), f"{self.node.member}/{self.node.name}"
         heads = [Checkpoint(origin, max(1, commit - back), os.urandom(32)) for back in range(8)]
         now_s = int(time.time())
@@ -284,13 +287,13 @@ class EvilPeer:
         await asyncio.sleep(HEARTBEAT_S)
 
     async def offer_a_snapshot_that_is_nowhere(self) -> None:
-        """Lead a new term for a moment, offer a snapshot, and fall silent."""
+        """Leads a new term for a moment, offers a snapshot, and falls silent."""
         self._manifest = b""
         await self._offer(os.urandom(32))
         await asyncio.sleep(1)
 
     async def offer_a_snapshot_without_end(self) -> None:
-        """Lead, and fill the disks of those who fetch what is offered."""
+        """Leads, and offers a snapshot that would fill the disks of the nodes that fetch it."""
         chunk = bytes(CHUNK_BYTES)
         count = 10_000
         manifest = Manifest(
@@ -303,22 +306,24 @@ class EvilPeer:
             kinds=b"a" * count,
             chunks=(chunk_hash(chunk),) * count,
         )
-        self._manifest, before = manifest.encode(), self._chunks_sent
+        self._manifest, initial_chunks = manifest.encode(), self._chunks_sent
         term = self._term + 1
         for _ in range(round(1 / HEARTBEAT_S)):
             await self._offer(manifest.id, term)
             await asyncio.sleep(HEARTBEAT_S)
-            if self._chunks_sent - before >= 100 * self.scale:
+            if self._chunks_sent - initial_chunks >= 100 * self.scale:
                 return
 
     async def ask_with_large_contexts(self) -> None:
-        """Have the leader remember 4 MB for each read."""
+        """Sends read requests that would make the leader store 4 MB each."""
         for _ in range(10 * self.scale):
             context = os.urandom(16) + bytes(4 << 20)
-            await self._say(self._others, self._term, read_request=pb.ReadQuestion(context=context))
+            await self._send_consensus(
+                self._others, self._term, read_request=pb.ReadQuestion(context=context)
+            )
 
     async def accuse_the_leader(self) -> None:
-        """Give each a copy of its own, and what nobody may order; then call for another leader."""
+        """Forwards differing copies and an invalid transaction, then calls for a new leader."""
         layout = self._layout
         known = layout.identity(f"{self.node.member}/admin")
         unknown = Identity.generate(f"{self.node.member}/{os.urandom(4).hex()}")
@@ -333,7 +338,7 @@ class EvilPeer:
             await self._send(name, pb.ExchangeRequest(leadership_call=call))
 
     async def call_against_one_leader_after_another(self) -> None:
-        """Call for another leader than there is, and than there will be, in turn."""
+        """Calls for a new leader, alternating between the current term and the next."""
         leader = self._leader()
         for number in range(100 * self.scale):
             call = pb.LeadershipCall(term=self._term + number % 2, leader_id=leader)
@@ -341,10 +346,10 @@ class EvilPeer:
                 await self._send(name, pb.ExchangeRequest(leadership_call=call))
 
     async def open_silent_streams(self) -> None:
-        """Hold streams over many connections and say nothing, not even who it is."""
+        """Holds streams open over many connections and sends nothing, not even a greeting."""
         for name in self._others:
             if all(call.done() for _, call in self._silent.get(name, ())):
-                await self._hang_up(name)
+                await self._disconnect(name)
                 channels = [self._dial(name) for _ in range(2 * self.scale)]
                 self._silent[name] = [
                     (channel, _exchange(channel)) for channel in channels for _ in range(100)
@@ -352,66 +357,66 @@ class EvilPeer:
         await asyncio.sleep(0.5)
 
     async def flood_with_calls(self) -> None:
-        """Forward what nobody signed, and ask for proofs, as fast as it goes."""
+        """Forwards an unknown signer's transactions and requests proofs, as fast as possible."""
         ghost = Identity.generate(f"{self.node.member}/ghost")
         transactions = [self._transaction(ghost) for _ in range(100)]
-        asked = pb.GetStateRequest(hello=self._hello(), height=1, keys=[b"policy/x"] * 256)
+        state_request = pb.GetStateRequest(hello=self._hello(), height=1, keys=[b"policy/x"] * 256)
         executed = pb.GetExecutedRequest(hello=self._hello(), height=1, size=2)
 
         async def flood(name: str) -> None:
             for _ in range(3 * self.scale):
                 await self._forward(name, transactions)
-                for call, request in (("GetState", asked), ("GetExecuted", executed)):
+                for call, request in (("GetState", state_request), ("GetExecuted", executed)):
                     with suppress(grpc.aio.AioRpcError):
                         await getattr(self._stub(name), call)(request)
                 read = pb.ReadQuestion(context=os.urandom(16))
-                await self._say([name], self._term, read_request=read)
+                await self._send_consensus([name], self._term, read_request=read)
 
         await asyncio.gather(*(flood(name) for name in self._others for _ in range(8)))
 
     async def forward_what_takes_long_to_read(self) -> None:
-        """Bring each node the largest transactions there may be, of a signer that nobody knows."""
+        """Forwards maximum-size transactions of an unknown signer to each node."""
         ghost = Identity.generate(f"{self.node.member}/ghost")
         changes = [op.set_property(f"{number:x}", 1) for number in range(13_000)]
         large = self._sign(ghost, op.update_twin("none", changes))
 
         async def bring(name: str) -> None:
-            # Copies differ in their signatures: nothing is read once for all.
+            # The copies differ in their signatures, so that no cache can help.
             await self._forward(name, [large[:-4] + os.urandom(4) for _ in range(16)])
 
         await asyncio.gather(*(bring(name) for name in self._others for _ in range(8)))
 
-    async def ask_for_the_dearest_reads(self) -> None:
-        """Ask each node at once for a twin with many properties, again and again."""
-        if not self._dear_twin:
+    async def ask_for_expensive_reads(self) -> None:
+        """Requests a twin with many properties from all nodes at once, repeatedly."""
+        if not self._large_twin:
             admin = self._layout.identity(f"{self.node.member}/admin")
             changes = [op.set_property(f"p{number}", 1) for number in range(4_000)]
-            self._dear_twin = f"dear-{os.urandom(8).hex()}"
-            twin = op.create_twin(self._dear_twin, changes)
+            self._large_twin = f"dear-{os.urandom(8).hex()}"
+            twin = op.create_twin(self._large_twin, changes)
             await self._forward(self._leader(), [self._sign(admin, twin)])
-        keys = [twin_key(TwinId(self._dear_twin))] * 256
-        height = self._heard["append"].append.commit if "append" in self._heard else 1
-        asked = pb.GetStateRequest(hello=self._hello(), height=height, keys=keys)
+        keys = [twin_key(TwinId(self._large_twin))] * 256
+        height = self._received["append"].append.commit if "append" in self._received else 1
+        request = pb.GetStateRequest(hello=self._hello(), height=height, keys=keys)
 
         async def ask(name: str) -> None:
             with suppress(grpc.aio.AioRpcError):
-                await self._stub(name).GetState(asked, timeout=_PATIENCE_S)
+                await self._stub(name).GetState(request, timeout=_PATIENCE_S)
 
         await asyncio.gather(*(ask(name) for name in self._others for _ in range(30)))
 
     async def flood_with_frames(self) -> None:
-        """Send frames that belong to no call until it is hung up on, and come back at once."""
-        shown = self._layout.node_folder(self.node) / "shown.pem"
-        shown.write_bytes(self._own.key + to_pem(self._own.certificate))
+        """Sends frames that belong to no call until it is disconnected, and returns at once."""
+        pem_file = self._layout.node_folder(self.node) / "shown.pem"
+        pem_file.write_bytes(self._own.key + to_pem(self._own.certificate))
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         context.set_alpn_protocols(["h2"])
-        context.load_cert_chain(shown)
+        context.load_cert_chain(pem_file)
 
         async def flood(name: str) -> None:
             host, _, port = self._others[name].peer_address.partition(":")
             with suppress(OSError, TimeoutError):
-                async with asyncio.timeout(_PATIENCE_S):  # while it is barred nobody answers
+                async with asyncio.timeout(_PATIENCE_S):  # nobody answers while it is barred
                     _, writer = await asyncio.open_connection(
                         host, int(port), ssl=context, local_addr=(FLOODER, 0)
                     )
@@ -426,7 +431,7 @@ class EvilPeer:
 
         await asyncio.gather(*(flood(name) for name in self._others for _ in range(4 * self.scale)))
 
-    # What it says.
+    # Outgoing messages.
 
     def _hello(self) -> pb.PeerHello:
         return pb.PeerHello(
@@ -440,7 +445,7 @@ class EvilPeer:
         other = self._others[name]
         return open_channel(other.peer_address, other.certificates[-1], self._own)
 
-    async def _hang_up(self, name: str) -> None:
+    async def _disconnect(self, name: str) -> None:
         for channel in {channel for channel, _ in self._silent.pop(name, ())}:
             await channel.close(None)
 
@@ -448,7 +453,7 @@ class EvilPeer:
         return PeerServiceStub(self._channels[name])
 
     async def _send(self, to: str, request: pb.ExchangeRequest) -> None:
-        """Send on the stream to a node, which is opened anew if that closed it."""
+        """Sends on the stream to a node, reopening the stream if the node closed it."""
         with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError, TimeoutError):
             async with asyncio.timeout(_PATIENCE_S), self._writing[to]:
                 call = self._calls.get(to)
@@ -458,7 +463,7 @@ class EvilPeer:
                     await call.read()
                 await call.write(request)
 
-    async def _say(self, to: Iterable[str], term: int, **body: Any) -> None:
+    async def _send_consensus(self, to: Iterable[str], term: int, **body: Any) -> None:
         for name in to:
             message = pb.ConsensusMessage(sender=self.node.name, recipient=name, term=term, **body)
             await self._send(name, _batch(message))
@@ -469,10 +474,10 @@ class EvilPeer:
         await self._send(to, _batch(message))
 
     async def _lead(self, term: int, votes: QuorumProof | None = None) -> None:
-        shown = votes.encode() if votes else b""
+        proof = votes.encode() if votes else b""
         for number in range(1, round(1 / HEARTBEAT_S)):
-            heartbeat = pb.HeartbeatRound(round=number, proof=shown)
-            await self._say(self._led, term, heartbeat=heartbeat)
+            heartbeat = pb.HeartbeatRound(round=number, proof=proof)
+            await self._send_consensus(self._led, term, heartbeat=heartbeat)
             await asyncio.sleep(HEARTBEAT_S)
 
     async def _offer(self, snapshot_id: bytes, term: int | None = None) -> None:
@@ -483,28 +488,28 @@ class EvilPeer:
             configuration=self._configuration(),
             data=snapshot_id,
         )
-        await self._say(self._others, term or self._term + 1, snapshot_offer=offer)
+        await self._send_consensus(self._others, term or self._term + 1, snapshot_offer=offer)
 
     def _configuration(self) -> bytes:
         return Configuration(tuple(sorted(map(NodeId, (*self._others, self.node.name))))).encode()
 
     def _long_log(self, consents: QuorumProof | None = None) -> pb.VoteQuestion:
-        shown = consents.encode() if consents else b""
-        return pb.VoteQuestion(last_index=2**40, last_term=self._term, proof=shown)
+        proof = consents.encode() if consents else b""
+        return pb.VoteQuestion(last_index=2**40, last_term=self._term, proof=proof)
 
     async def _ask(self, kind: Statement, term: Term, **question: Any) -> QuorumProof:
-        """Ask everybody once; return what was signed within a moment."""
+        """Asks every node once, and returns the signatures that arrive within a moment."""
         own = NodeId(self.node.name)
         signed = sign_with(self._own, self._layout.chain_id, statement(kind, term, own))
         answer = "vote_response" if kind is Statement.VOTE else "pre_vote_response"
-        self._asked, self._signed = (answer, term), {own: signed}
-        await self._say(self._others, term, **question)
+        self._awaited, self._signed = (answer, term), {own: signed}
+        await self._send_consensus(self._others, term, **question)
         await asyncio.sleep(HEARTBEAT_S)
         signatures = tuple(sorted(self._signed.items()))
         return QuorumProof(term, own, kind is Statement.VOTE, signatures)
 
     def _leader(self) -> str:
-        heartbeat = self._heard.get("heartbeat")
+        heartbeat = self._received.get("heartbeat")
         return heartbeat.sender if heartbeat else next(iter(self._others))
 
     def _transaction(self, signer: Identity) -> bytes:
@@ -524,10 +529,10 @@ class EvilPeer:
         with suppress(grpc.aio.AioRpcError):
             await self._stub(to).ForwardTransactions(request)
 
-    # What it answers.
+    # Answers.
 
     async def _greet_with(self, lie: Lie) -> None:
-        """Hang up on all, and answer each that dials again with a lie."""
+        """Disconnects all nodes, and answers each one that dials again with a lie."""
         self._lie = lie
         self._deceived.clear()
         restarting = asyncio.create_task(self._restart())
@@ -554,12 +559,12 @@ class EvilPeer:
             yield pb.ExchangeResponse(hello=self._hello()).SerializeToString()
         async for raw in requests:
             for message in pb.ExchangeRequest.FromString(raw).consensus.messages:
-                self._hear(message)
+                self._receive(message)
 
-    def _hear(self, message: pb.ConsensusMessage) -> None:
+    def _receive(self, message: pb.ConsensusMessage) -> None:
         kind = message.WhichOneof("body") or ""
-        self._heard[kind] = message
-        if (kind, message.term) == self._asked and getattr(message, kind).granted:
+        self._received[kind] = message
+        if (kind, message.term) == self._awaited and getattr(message, kind).granted:
             self._signed[NodeId(message.sender)] = getattr(message, kind).signature
         if not kind.startswith("pre_vote") and message.term < LAST_TERM:
             self._term = max(self._term, message.term)
@@ -592,7 +597,7 @@ def _batch(*messages: pb.ConsensusMessage) -> pb.ExchangeRequest:
 
 
 def _reordered(transaction: bytes) -> bytes:
-    """Return other bytes that say the same: its fields in another order."""
+    """Returns the same transaction in different bytes, with its fields in another order."""
     signed = SignedTransaction.FromString(transaction)
     signatures = SignedTransaction(signatures=signed.signatures)
     return signatures.SerializeToString() + SignedTransaction(body=signed.body).SerializeToString()
@@ -603,7 +608,7 @@ def _refuse_nothing(_: int) -> Iterable[pb.ForwardRefusal]:
 
 
 def _impossible(count: int) -> Iterable[pb.ForwardRefusal]:
-    """Refusals of transactions that nobody sent, for no reason there is, and for thirty years."""
+    """Yields refusals at a wrong position, with an unknown code, and with a 30-year delay."""
     later = ledger_service_pb2.Error(code=Code.POOL_FULL, retry_after_us=LONG_US)
     unknown = ledger_service_pb2.Error(code="NO_SUCH_CODE")
     yield pb.ForwardRefusal(position=0, error=later)
@@ -623,7 +628,7 @@ ATTACKS: Final[Sequence[Attack]] = (  # all but `campaign`, which may be won
     EvilPeer.raise_the_term,
     EvilPeer.lead_without_votes,
     EvilPeer.refuse_good_transactions,
-    EvilPeer.repeat_what_leaders_said,
+    EvilPeer.replay_leader_messages,
     EvilPeer.garble_what_was_heard,
     EvilPeer.acknowledge_what_it_has_not,
     EvilPeer.sign_invented_heads,
@@ -635,7 +640,7 @@ ATTACKS: Final[Sequence[Attack]] = (  # all but `campaign`, which may be won
     EvilPeer.open_silent_streams,
     EvilPeer.flood_with_calls,
     EvilPeer.forward_what_takes_long_to_read,
-    EvilPeer.ask_for_the_dearest_reads,
+    EvilPeer.ask_for_expensive_reads,
     EvilPeer.flood_with_frames,
     EvilPeer.name_the_last_term,
 )

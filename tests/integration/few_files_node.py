@@ -1,4 +1,4 @@
-"""A node that may have few files open, whatever its machine allows. Only tests start it."""
+"""A node with a low limit on open files, whatever its machine allows. Only tests start it."""
 
 import resource
 import sys

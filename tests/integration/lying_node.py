@@ -1,4 +1,4 @@
-"""A node that lies: it shows a real node's certificate and alters what that node answers."""
+"""A lying node: it presents a real node's certificate and alters that node's answers."""
 
 import random
 from collections.abc import Callable, Iterator
@@ -16,11 +16,11 @@ from twinledger.client import Profile, TrustedNode
 from twinledger.credentials.certificates import to_pem
 
 Lie = Callable[[str, Message], Message]
-"""What is answered in the place of a method's true answer."""
+"""Returns the answer to send instead of a method's true answer."""
 
 
 Refuse = Callable[[str, bytes], Refusal | None]
-"""What it refuses a request of a method with, instead of answering."""
+"""Returns the refusal to send for a request to a method, or None to answer it."""
 
 
 def honest(_method: str, answer: Message) -> Message:
@@ -32,7 +32,7 @@ def nothing(_method: str, _request: bytes) -> None:
 
 
 def trusting(*nodes: "LyingNode") -> Profile:
-    """What a client trusts that thinks each of these is the node."""
+    """Returns the profile of a client that takes each of these for the real node."""
     node = nodes[0].node
     certificate = node.held[node.node_id].certificate
     records = [
@@ -42,7 +42,7 @@ def trusting(*nodes: "LyingNode") -> Profile:
 
 
 class LyingNode:
-    """Stands before a real node, with its key, as its operator could."""
+    """A proxy in front of a real node, using that node's key, as its operator could."""
 
     def __init__(self, node: SingleNode, methods: list[MethodDescriptor]) -> None:
         self.node = node
@@ -57,8 +57,10 @@ class LyingNode:
         for name, handlers in services.items():
             handler = grpc.method_handlers_generic_handler(name, handlers)
             self._server.add_generic_rpc_handlers((handler,))
-        shown = node.held[node.node_id]
-        credentials = grpc.ssl_server_credentials([(shown.key, to_pem(shown.certificate))])
+        credential = node.held[node.node_id]
+        credentials = grpc.ssl_server_credentials(
+            [(credential.key, to_pem(credential.certificate))]
+        )
         port = self._server.add_secure_port("127.0.0.1:0", credentials)
         self.address = f"127.0.0.1:{port}"
 
@@ -77,14 +79,14 @@ class LyingNode:
         shape = f"{_WORDS[method.client_streaming]}_{_WORDS[method.server_streaming]}"
         call = getattr(self.node.bare_channel, shape)(path)
 
-        def told(raw: bytes) -> bytes:
+        def falsify(raw: bytes) -> bytes:
             return self.lie(name, answered.FromString(raw)).SerializeToString()
 
         def one(request: Any, context: Any) -> bytes:
             if refusal := self.refuse(name, request):
                 abort(context, refusal)
             try:
-                return told(call(request, metadata=_passed(context), timeout=_left(context)))
+                return falsify(call(request, metadata=_passed(context), timeout=_left(context)))
             except grpc.RpcError as error:
                 raise _refuse(context, error) from None
 
@@ -94,7 +96,7 @@ class LyingNode:
             answers = call(request, metadata=_passed(context))
             context.add_callback(answers.cancel)
             try:
-                yield from map(told, answers)
+                yield from map(falsify, answers)
             except grpc.RpcError as error:
                 raise _refuse(context, error) from None
 
@@ -122,25 +124,25 @@ def _refuse(context: Any, error: grpc.RpcError) -> grpc.RpcError:
 
 
 def altered(chance: random.Random, answer: Message) -> Message:
-    """The answer with one of its fields changed, wherever in it; or an item dropped or doubled."""
+    """Returns a copy with one random field changed at any depth, or an item dropped or doubled."""
     changed = type(answer).FromString(answer.SerializeToString())
-    found = list(_places(changed))
-    if found:
-        holder, field, index = chance.choice(found)
+    locations = list(_field_locations(changed))
+    if locations:
+        holder, field, index = chance.choice(locations)
         _change(chance, holder, field, index)
     return changed
 
 
-Place = tuple[Message, FieldDescriptor, int | None]
+FieldLocation = tuple[Message, FieldDescriptor, int | None]
 
 
-def _places(message: Message) -> Iterator[Place]:
+def _field_locations(message: Message) -> Iterator[FieldLocation]:
     for field, value in message.ListFields():
         repeated = isinstance(value, (list,)) or hasattr(value, "append") or hasattr(value, "add")
         for index, item in enumerate(value) if repeated else [(None, value)]:
             yield message, field, index
             if isinstance(item, Message):
-                yield from _places(item)
+                yield from _field_locations(item)
 
 
 def _change(
@@ -172,7 +174,7 @@ def _other(chance: random.Random, value: Any) -> Any:
         return value + 1.0
     if isinstance(value, str):
         return value + "x" if chance.random() < 0.5 else value[:-1]
-    place = chance.randrange(len(value) * 8) if value else 0
+    bit = chance.randrange(len(value) * 8) if value else 0
     raw = bytearray(value or b"\0")
-    raw[place >> 3] ^= 1 << (place & 7)
+    raw[bit >> 3] ^= 1 << (bit & 7)
     return bytes(raw)

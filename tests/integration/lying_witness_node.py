@@ -13,16 +13,16 @@ from twinledger.node.main import run
 honest = Heads._distribute
 
 
-async def lying(heads: Heads, made: Cosigned) -> None:
-    """Tell everybody another head, one block below the newest true one, and then the truth."""
-    head, cosignature = made[-1]
+async def lying(heads: Heads, cosigned: Cosigned) -> None:
+    """Sends all peers an invented head, one block below the newest, and then the true heads."""
+    head, cosignature = cosigned[-1]
     if head.size > 1:
         root = sha256(b"another history").digest()
         invented = Checkpoint(head.origin, head.size - 1, root)
         signed = cosign(heads.signer, heads.name, invented, cosignature.timestamp_s)
         for peer in heads.transport.peers.values():
             peer.cosign([encode_head(SignedHead(invented, signed))])
-    await honest(heads, made)
+    await honest(heads, cosigned)
 
 
 Heads._distribute = lying  # type: ignore[method-assign,assignment]

@@ -1,4 +1,4 @@
-"""A devnet whose members come, go and replace their nodes, by what their own admins sign."""
+"""A devnet whose members join, leave and replace nodes by transactions that their admins sign."""
 
 import asyncio
 import shutil
@@ -20,19 +20,19 @@ from twinledger.maintenance.node_folder import make_node_folder
 
 WITHIN_S = 180
 SLOW_TICKS = {"consensus": {"tick_ms": 60}}
-"""A newcomer votes once it has caught up within an election timeout: also on a busy machine."""
+"""Slow ticks: a node must catch up within an election timeout to vote, even on a busy machine."""
 VALID_DAYS = 730
 
 
 @dataclass(slots=True)
 class Membership:
-    """A devnet and the changes of it; the layout goes along with what the ledger says."""
+    """Changes the membership of a devnet, and keeps its layout in step with the ledger."""
 
     devnet: Devnet
     ledger: Ledger
 
     async def admit(self, member: str) -> NodeEntry:
-        """Have a company admitted, and start its node."""
+        """Admits a company by vote, and starts its node."""
         entry = self._entry(member, f"{member}-1")
         join_file = self._make_join(entry)
         folder = self.devnet.layout.node_folder(entry)
@@ -43,42 +43,42 @@ class Membership:
         return entry
 
     async def remove(self, member: str) -> NodeEntry:
-        """Have a member voted out; its node's process goes on until `end`."""
+        """Votes a member out; its node keeps running until `end`."""
         await self.decide(RemoveMember(MemberName(member)), voters_not=member)
         (gone,) = (node for node in self.devnet.layout.nodes if node.member == member)
-        kept = tuple(node for node in self.devnet.layout.nodes if node != gone)
-        self.devnet = Devnet(replace(self.devnet.layout, nodes=kept))
+        remaining = tuple(node for node in self.devnet.layout.nodes if node != gone)
+        self.devnet = Devnet(replace(self.devnet.layout, nodes=remaining))
         await self._refresh()
         return gone
 
     async def replace(self, *olds: NodeEntry, suffix: str) -> list[NodeEntry]:
-        """Have members replace their nodes, all in one transaction that only they sign."""
-        news = [self._entry(old.member, f"{old.member}-{suffix}") for old in olds]
+        """Replaces members' nodes, all in one transaction that only those members sign."""
+        successors = [self._entry(old.member, f"{old.member}-{suffix}") for old in olds]
         operations = [
-            await self._replacement(old, new) for old, new in zip(olds, news, strict=True)
+            await self._replacement(old, new) for old, new in zip(olds, successors, strict=True)
         ]
         authors = [self._admin(old.member) for old in olds]
         await self.ledger.submit(*operations, authors=authors, timeout_seconds=WITHIN_S)
-        kept = tuple(node for node in self.devnet.layout.nodes if node not in olds)
-        self.devnet = Devnet(replace(self.devnet.layout, nodes=kept))
-        for new in news:
+        remaining = tuple(node for node in self.devnet.layout.nodes if node not in olds)
+        self.devnet = Devnet(replace(self.devnet.layout, nodes=remaining))
+        for new in successors:
             await self._start(new)
-        return news
+        return successors
 
     async def voting(self, *entries: NodeEntry) -> None:
-        """Wait until exactly the devnet's nodes are on the ledger, and these vote."""
+        """Waits until exactly the devnet's nodes are on the ledger, and the given ones vote."""
         wanted = {node.name for node in self.devnet.layout.nodes}
         deadline = time.monotonic() + WITHIN_S
         while True:
-            found = await self.ledger.consortium(timeout_seconds=WITHIN_S)
-            votes = {str(node.node_id): node.voter for _, node in found.consortium.nodes}
+            current = await self.ledger.consortium(timeout_seconds=WITHIN_S)
+            votes = {str(node.node_id): node.voter for _, node in current.consortium.nodes}
             if set(votes) == wanted and all(votes[entry.name] for entry in entries):
                 return
             assert time.monotonic() < deadline, f"{votes}, not {wanted}"
             await asyncio.sleep(0.2)
 
     def end(self, entry: NodeEntry) -> None:
-        """End the process of a node that belongs no more."""
+        """Stops the process of a removed node."""
         process = self.devnet.process(entry)
         process.ask_to_stop()
         process.end(time.monotonic() + 30)
@@ -116,7 +116,7 @@ class Membership:
 
     async def _refresh(self) -> None:
         layout = self.devnet.layout
-        # At a node's word, because who is new must be known also while nothing is certified yet.
+        # A plain read, because new nodes must be known even while nothing is certified yet.
         async with connect(
             profile=layout.profile, identity=layout.identity(), verify=False
         ) as ledger:
@@ -126,17 +126,17 @@ class Membership:
         fresh.save(profile_path(layout.path))
 
     async def decide(self, change: Change, voters_not: str = "") -> None:
-        """Have the members propose a change and vote for it."""
+        """Proposes a change and has the members vote for it until it passes."""
         members = [m for m in self.devnet.layout.members if m != voters_not]
         planned = (
             await self.ledger.consortium(allow_uncertified=True, timeout_seconds=WITHIN_S)
         ).plan(change)
-        made = await self.ledger.submit(
+        receipt = await self.ledger.submit(
             propose(planned.ground, planned.change),
             authors=[self._admin(members[0])],
             timeout_seconds=WITHIN_S,
         )
-        number = int(made.events[0].subject)
+        number = int(receipt.events[0].subject)
         for member in members[1:]:
             (open_one,) = (p for p in await self.ledger.proposals() if p.number == number)
             voted = await self.ledger.submit(

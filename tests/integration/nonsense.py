@@ -1,4 +1,4 @@
-"""Messages that mean nothing, of every type the wire has: seeded, so that a failure comes again."""
+"""Random messages of every wire type, seeded so that a failure can be reproduced."""
 
 import random
 from typing import Any, Final
@@ -32,10 +32,10 @@ _TEXTS: Final = (
 
 
 class Nonsense:
-    """Makes messages and bytes from one seed.
+    """Generates messages and bytes from one seed.
 
     Attributes:
-        known: Values of byte fields that mean something here: ids, keys, whole transactions.
+        known: Meaningful values for byte fields: ids, keys, whole transactions.
     """
 
     def __init__(self, seed: int, known: tuple[bytes, ...] = ()) -> None:
@@ -43,28 +43,28 @@ class Nonsense:
         self.known = known
 
     def garbage(self) -> bytes:
-        """Bytes that are hardly ever a message."""
+        """Returns random bytes, which are almost never a valid message."""
         return self._random.randbytes(self._random.choice((1, 3, 40, 2000)))
 
     def bent(self, raw: bytes) -> bytes:
-        """A message cut short, or with one byte of it another."""
+        """Returns a message that is truncated, or has one byte replaced."""
         if not raw:
             return self.garbage()
-        place = self._random.randrange(len(raw))
+        position = self._random.randrange(len(raw))
         if self._random.random() < 0.3:
-            return raw[:place]
-        return raw[:place] + bytes([self._random.randrange(256)]) + raw[place + 1 :]
+            return raw[:position]
+        return raw[:position] + bytes([self._random.randrange(256)]) + raw[position + 1 :]
 
     def message(self, kind: Descriptor, depth: int = 0) -> Message:
-        """A message of this type, its fields full of values at and beyond their bounds."""
-        made = message_factory.GetMessageClass(kind)()
+        """Returns a message of this type, with values at and beyond the bounds of its fields."""
+        message = message_factory.GetMessageClass(kind)()
         for field in kind.fields:
             one_of = field.containing_oneof
-            # Of a oneof the last one that is set would win, so one is chosen.
+            # In a oneof the last field set would always win, so each is set less often.
             share = 1 / len(one_of.fields) if one_of and len(one_of.fields) > 1 else 0.8
             if self._random.random() < share:
-                self._fill(made, field, depth)
-        return made
+                self._fill(message, field, depth)
+        return message
 
     def _fill(self, into: Message, field: FieldDescriptor, depth: int) -> None:
         if field.message_type is not None and depth >= _DEPTH_MAX:
@@ -72,11 +72,11 @@ class Nonsense:
         many = self._random.choice((0, 1, 3)) if field.is_repeated else 1
         for _ in range(many):
             if field.message_type is not None:
-                made = self.message(field.message_type, depth + 1)
+                message = self.message(field.message_type, depth + 1)
                 if field.is_repeated:
-                    getattr(into, field.name).add().CopyFrom(made)
+                    getattr(into, field.name).add().CopyFrom(message)
                 else:
-                    getattr(into, field.name).CopyFrom(made)
+                    getattr(into, field.name).CopyFrom(message)
             elif field.is_repeated:
                 getattr(into, field.name).append(self._value(field))
             else:

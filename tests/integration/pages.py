@@ -1,9 +1,9 @@
-"""Runs the commands of docs/operations, and of the front page, exactly as they stand there.
+"""Runs the commands of docs/operations and of the README exactly as they are written.
 
-What is fenced as ```sh is run, by bash, in order; everything else is output or settings, holds no
-command, and is not run. Every command must succeed. Each block is a shell of its own in one folder,
-where a devnet is in `D`. Two things are put in: free ports for 127.0.0.1:7..., so that two runs on
-one machine do not meet, and this checkout for the address that pages clone from.
+Blocks fenced as ```sh are run by bash, in order; all other blocks are output or settings, contain
+no command, and are not run. Every command must succeed. Each block runs in its own shell, in one
+folder that has a devnet in `D`. Two things are substituted: free ports for 127.0.0.1:7..., so that
+two runs on one machine do not collide, and this checkout for the address that pages clone from.
 """
 
 import os
@@ -24,7 +24,7 @@ OPERATIONS: Final = ROOT / "docs" / "operations"
 FRONT_PAGE: Final = ROOT / "README.md"
 CLONED_FROM: Final = "https://git.example/twinledger.git"
 THIS_REPOSITORY: Final = "<this repository>"
-"""What the front page clones from: it does not know where it is read."""
+"""The placeholder that the README clones from, since it cannot know where it is hosted."""
 BLOCK_S: Final = 900.0
 
 COMMANDS: Final = "sh"
@@ -34,35 +34,35 @@ _ADDRESS = re.compile(r"127\.0\.0\.1:7\d{3}\b")
 
 @dataclass(frozen=True)
 class Block:
-    """A fenced block; `language` is what stands behind its fence."""
+    """A fenced block; `language` is the text after its opening fence."""
 
     language: str
     text: str
 
     @property
     def lines(self) -> list[str]:
-        """Its commands, one a line; continued lines are one."""
+        """Its commands, one per line, with continuation lines joined."""
         joined = self.text.replace("\\\n", " ")
         return [line for line in joined.splitlines() if line.strip() and line[0] != "#"]
 
 
 def fenced(page: Path) -> list[Block]:
-    """All fenced blocks of a page, in order."""
+    """Returns all fenced blocks of a page, in order."""
     return [Block(language, text) for language, text in _FENCED.findall(page.read_text())]
 
 
 def blocks_of(page: Path) -> list[Block]:
-    """The blocks of a page that are run, in order."""
+    """Returns the blocks of a page that are run, in order."""
     return [block for block in fenced(page) if block.language == COMMANDS]
 
 
 @dataclass
 class Terminal:
-    """Runs blocks in a folder; what they leave running ends with it.
+    """Runs blocks in a folder, and on closing ends the processes that they left running.
 
     Attributes:
-        folder: Where commands run; holds the devnet `D`.
-        addresses: The address that takes the place of each that a page names.
+        folder: The working directory; holds the devnet `D`.
+        addresses: The substitute for each address that a page names.
     """
 
     folder: Path
@@ -70,7 +70,7 @@ class Terminal:
     _groups: list[int] = field(default_factory=list)
 
     def run(self, block: Block) -> str:
-        """Run a block; return what it printed. It fails the test when a command fails."""
+        """Runs a block and returns its output. Fails the test if a command fails."""
         commands = _ADDRESS.sub(self._address, block.text).replace(THIS_REPOSITORY, str(ROOT))
         output = self.folder / f"output-{len(list(self.folder.glob('output-*')))}"
         with output.open("wb") as written:
@@ -85,20 +85,20 @@ class Terminal:
             )
             self._groups.append(process.pid)
             code = process.wait(BLOCK_S)
-        said = output.read_text(errors="replace")
-        assert code == 0, f"the block ended with {code}:\n{said[-4000:]}"
-        return said
+        printed = output.read_text(errors="replace")
+        assert code == 0, f"the block ended with {code}:\n{printed[-4000:]}"
+        return printed
 
     def close(self) -> None:
-        """End what was left running, each by its own group."""
+        """Ends the processes left running, each by its own process group."""
         for group in self._groups:
             try:
                 os.killpg(group, signal.SIGTERM)
             except ProcessLookupError:
                 continue
 
-    def _address(self, found: re.Match[str]) -> str:
-        return self.addresses.setdefault(found[0], free_address())
+    def _address(self, matched: re.Match[str]) -> str:
+        return self.addresses.setdefault(matched[0], free_address())
 
     def _environment(self) -> Mapping[str, str]:
         programs = Path(sys.executable).parent

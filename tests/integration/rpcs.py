@@ -1,4 +1,4 @@
-"""All methods of the services, as their descriptors name them: a new one cannot be forgotten."""
+"""Lists the services' methods from their descriptors, so that a new one cannot be forgotten."""
 
 from collections.abc import Iterable
 
@@ -17,11 +17,11 @@ CLIENT_FILES: list[FileDescriptor] = [
     consortium_service_pb2.DESCRIPTOR,
     operator_service_pb2.DESCRIPTOR,
 ]
-"""What the port for clients serves."""
+"""The files of the services on the client port."""
 
 
 def methods_of(files: Iterable[FileDescriptor]) -> list[MethodDescriptor]:
-    """Every method of every service of these files."""
+    """Returns every method of every service in these files."""
     return [
         method
         for file in files

@@ -1,7 +1,7 @@
 """A node on a machine whose clock is wrong. Only tests start it, by `process.start(PROGRAM)`.
 
 `shift(process.folder, 60)` sets its clock a minute ahead, before it starts or while it runs.
-`sleep(process.folder, 60)` makes it a minute later there, as after a sleep of the machine.
+`sleep(process.folder, 60)` advances its time by a minute, as if the machine had been suspended.
 """
 
 import sys
@@ -16,19 +16,19 @@ _SLEPT: Final = "slept_s"
 
 
 def shift(node_folder: Path, ahead_s: float) -> None:
-    """Set the clock of a node's machine ahead by some seconds, or back by less than none."""
+    """Sets the clock of a node's machine ahead by some seconds, or back if they are negative."""
     _write(node_folder / _AHEAD, ahead_s)
 
 
 def sleep(node_folder: Path, slept_s: float) -> None:
-    """Say how long the machine of a node has slept, all times together."""
+    """Sets the total time for which a node's machine has been suspended."""
     _write(node_folder / _SLEPT, slept_s)
 
 
 def _write(file: Path, seconds: float) -> None:
     new = file.with_suffix(".new")
     new.write_text(f"{seconds}\n", encoding="ascii")
-    new.rename(file)  # the node never reads half of it
+    new.rename(file)  # so that the node never reads a partial file
 
 
 def _read_ns(file: Path) -> int:
@@ -47,7 +47,7 @@ def _run(config: Path, peers: Path | None) -> int:
 
     time.time_ns, time.clock_gettime_ns = shifted_ns, shifted_timer_ns
     time.time = lambda: shifted_ns() / 1e9
-    from twinledger.node.main import run  # nothing of it has read the clock before
+    from twinledger.node.main import run  # imported only after the clock is patched
 
     return run(config, peers=peers)
 

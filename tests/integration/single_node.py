@@ -39,12 +39,12 @@ LIFETIME_US = 60_000_000
 
 
 def free_address() -> str:
-    """An address that stays free until it is used: no client is given a port of this range."""
+    """Returns an address that stays free until it is used: clients get no ports in this range."""
     return f"{HOST}:{free_ports(1)[0]}"
 
 
 class SingleNode:
-    """Starts the node when entered, stops it when left."""
+    """Starts the node on entry and stops it on exit."""
 
     def __init__(
         self,
@@ -59,7 +59,7 @@ class SingleNode:
         self._free = free
         self.key = SigningKey.generate()
         self.held: dict[NodeId, Credential] = {}
-        """What every node of the consortium can show."""
+        """The transport key and certificate of every node of the consortium."""
         self.admin = Signer(IdentityName(f"{MEMBER}/admin"), self.key)
         admins = [self.admin, *(_admin(name) for name in _others(peers))]
         members = [self._member(admin) for admin in admins]
@@ -94,12 +94,14 @@ class SingleNode:
     def __enter__(self) -> Self:
         self._thread.start()
         asyncio.run_coroutine_threadsafe(self._start(), self.loop).result(60)
-        shown = self.held[self.node_id].certificate
-        self.bare_channel = channel(self.client_address, shown)
+        certificate = self.held[self.node_id].certificate
+        self.bare_channel = channel(self.client_address, certificate)
         self.channel = self.channel_as(self.admin)
-        # What another node would use; for a node alone, its own.
+        # Use another node's credential, or the node's own if it is alone.
         other = next((each for node, each in self.held.items() if node != self.node_id), None)
-        self.peer_channel = channel(self.peer_address, shown, other or self.held[self.node_id])
+        self.peer_channel = channel(
+            self.peer_address, certificate, other or self.held[self.node_id]
+        )
         self.ledger = LedgerServiceStub(self.channel)
         return self
 
@@ -115,12 +117,12 @@ class SingleNode:
             self.loop.close()
 
     def channel_as(self, signer: Signer) -> grpc.Channel:
-        """The node's channel, with calls made as an identity."""
+        """Returns the node's channel, with calls made as an identity."""
         identity = Identity(signer.identity, signer.key)
         return calling_as(identity, self.genesis.chain_id, self.node_id, self.bare_channel)
 
     def discard(self) -> None:
-        """Leave the folder as it is; the node never starts."""
+        """Leaves the folder as it is, without ever starting the node."""
         self.loop.close()
 
     async def _start(self) -> None:
@@ -143,7 +145,7 @@ class SingleNode:
         lifetime_us: int = LIFETIME_US,
         chain_id: bytes | None = None,
     ) -> bytes:
-        """A signed transaction, by the admin unless said otherwise."""
+        """Returns a transaction signed by `signers`, by default the admin."""
         return sign(
             chain_id or self.genesis.chain_id,
             signers or [self.admin],
@@ -153,17 +155,17 @@ class SingleNode:
         )
 
     def submit(self, raw: bytes, timeout_s: float = 20) -> ledger_service_pb2.TransactionStatus:
-        """Submit and wait until it stands in a block."""
+        """Submits a transaction and waits until it is in a block."""
         request = ledger_service_pb2.SubmitRequest(transaction=raw)
         return self.ledger.Submit(request, timeout=timeout_s, wait_for_ready=True).status
 
     def take_writes(self) -> None:
-        """Undo a drain: a test that makes every call there is made that one too."""
+        """Undoes a drain, which a test that calls every method has triggered."""
         request = operator_service_pb2.DrainRequest(undo=True)
         OperatorServiceStub(self.channel).Drain(request, timeout=60)
 
     def outcome(self, raw: bytes) -> str:
-        """COMMITTED, or the code of the error, wherever it was found."""
+        """Returns COMMITTED or the error code, whether it came in a gRPC error or a receipt."""
         try:
             status = self.submit(raw)
         except grpc.RpcError as error:
@@ -185,14 +187,14 @@ Detail = TypeVar("Detail", bound=Message)
 
 
 def detail_of(error: grpc.RpcError, kind: type[Detail]) -> Detail:
-    """The detail of this kind in a gRPC error."""
+    """Returns the detail of this type from a gRPC error."""
     assert isinstance(error, grpc.Call)
-    status, found = rpc_status.from_call(error), kind()
+    status, unpacked = rpc_status.from_call(error), kind()
     assert status is not None, f"an error without details: {error}"
-    assert any(detail.Unpack(found) for detail in status.details), f"no {kind} in {error}"
-    return found
+    assert any(detail.Unpack(unpacked) for detail in status.details), f"no {kind} in {error}"
+    return unpacked
 
 
 def code_of(error: grpc.RpcError) -> str:
-    """The catalogue's code in a gRPC error."""
+    """Returns the catalogue code of a gRPC error."""
     return str(detail_of(error, error_details_pb2.ErrorInfo).reason)

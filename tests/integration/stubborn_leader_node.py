@@ -1,4 +1,4 @@
-"""A node that keeps its leadership and changes nothing about who orders. Only tests start it."""
+"""A node that never hands over leadership or changes the configuration. Only tests start it."""
 
 import sys
 from pathlib import Path
@@ -10,7 +10,7 @@ from twinledger.node.ordering.replica import Replica
 
 
 def keep(*_: Any) -> None:
-    """Do nothing that would end its part in ordering."""
+    """Does nothing, in place of the steps that would end its part in ordering."""
 
 
 Reconfigurer.step = keep  # type: ignore[method-assign,assignment]

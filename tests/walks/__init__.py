@@ -1,4 +1,6 @@
-"""Long sequences of ordinary operations on a whole consortium, drawn at random.
+"""Walks: long random sequences of ordinary operations on a whole consortium.
 
-`walk.py` draws the steps and finds the shortest failing ones; a world carries them out.
+`walk.py` draws the steps and shrinks a failing sequence. A world executes them: `simulated.py` in
+virtual time (on `virtual_time.py` and `virtual_network.py`), `real.py` with real processes (checked
+by `real_checks.py`).
 """

@@ -1,11 +1,11 @@
-"""A consortium of real processes, and what its operators type.
+"""A world of real node processes, driven by the commands that operators would type.
 
 `python -m tests.walks.real SEED` prints the shortest failing part of a seed's walk.
 
-Every step is carried out by the commands that the documentation names, and returned as them. They
-are typed in the folder that holds the devnet `D`. Only three things have no command of their own:
-a kill, a machine that stands still, and clocks, which `tests/integration/shifted_clock.py` reads
-from a file of the node.
+Every step is executed with the documented commands, and returns them as text. They are meant to be
+typed in the folder that holds the devnet `D`. Only three things have no twinledger command: killing
+a node, freezing a machine, and setting a clock, which `tests/integration/shifted_clock.py` reads
+from a file in the node's folder.
 """
 
 import os
@@ -36,41 +36,41 @@ from twinledger.devnet.process import NodeProcess
 MEMBERS: Final = 4
 MEMBERS_MAX: Final = 6
 BEGIN: Final = f"twinledger devnet up --nodes {MEMBERS} --dir D --detach"
-"""What a person types before the steps of a walk."""
+"""The command to type before the steps of a walk."""
 SETTINGS: Final = {"consensus": {"tick_ms": 60}}
-"""A node votes once it has caught up within an election timeout: also on a busy machine."""
+"""Slow ticks: a node must catch up within an election timeout to vote, even on a busy machine."""
 STOPPED_WITHIN_S: Final = 120
 
 HOUR_S: Final = 3_600
 DAY_S: Final = 24 * HOUR_S
 SILENCES_S: Final = (HOUR_S, DAY_S, 40 * DAY_S, 800 * DAY_S)
-"""The last is longer than certificates count."""
+"""The lengths of pauses. The last exceeds the validity of transport certificates."""
 WRONG_BY_S: Final = (60, -60, HOUR_S, -HOUR_S, DAY_S, -DAY_S, 365 * DAY_S, -365 * DAY_S)
 RULES: Final = {
     "admit_member_percent": 50,
     "proposal_lifetime_us": 86_400_000_000,
     "max_lifetime_us": 600_000_000,
 }
-"""Each with a value that a step's number is added to, so that every vote changes something."""
+"""A base value for each rule. The step's number is added, so that every vote changes something."""
 
 
 class State(Enum):
-    """How the machine of a node is."""
+    """The state of a node's machine."""
 
     UP = auto()
     STILL = auto()
-    """Its process is stopped, its connections stay open."""
+    """Frozen: its process is stopped, but its connections stay open."""
     OFF = auto()
 
 
 @dataclass(slots=True)
 class Machine:
-    """What a node runs on.
+    """The machine that a node runs on.
 
     Attributes:
         entry: Its node.
         state: Whether it runs.
-        ahead_s: By how much its clock is wrong.
+        ahead_s: How far its clock is ahead.
         signs: Whether its folder has the right to sign heads; a restored one does not.
     """
 
@@ -87,7 +87,7 @@ class Machine:
 
 @contextmanager
 def real_world(path: Path) -> Iterator["RealWorld"]:
-    """Have a consortium run in a new folder; the clock of this process goes along with its own."""
+    """Runs a consortium in a new folder, and keeps this process's clock in step with it."""
     right_ns = time.time_ns
     world = RealWorld(path)
 
@@ -108,17 +108,17 @@ def real_world(path: Path) -> Iterator["RealWorld"]:
 class RealWorld:
     """The `World` of real processes.
 
-    It does nothing that would leave too few nodes to certify, but for a recovery, nor sets the
-    clocks of half of those that are up wrong.
+    Except for a recovery, it never leaves too few nodes to certify. It never sets the clocks of
+    half of the running nodes wrong.
     """
 
     def __init__(self, path: Path) -> None:
-        """Make a devnet in a folder, and start it."""
+        """Creates a devnet in a folder."""
         self._path = path
         self._layout = create(path / "D", MEMBERS, settings=SETTINGS)
         self._machines = [Machine(entry) for entry in self._layout.nodes]
         self.passed_s = 0
-        """How much later it is in this world than outside."""
+        """How far the time of this world is ahead of real time."""
         self._typed: list[str] = []
         self._number = 0
         self._users = Users(path)
@@ -137,12 +137,12 @@ class RealWorld:
         }
 
     def begin(self) -> None:
-        """Start all nodes."""
+        """Starts all nodes."""
         for machine in self._machines:
             self._start(machine)
 
     def end(self) -> None:
-        """End every process that runs in this world, whatever the ledger says of its node."""
+        """Kills every process of this world, whether or not its node is still on the ledger."""
         processes = [NodeProcess(file.parent) for file in self._layout.path.rglob("node.pid")]
         for process in processes:
             if (pid := process.pid) is not None:
@@ -151,7 +151,7 @@ class RealWorld:
             process.end(time.monotonic() + STOPPED_WITHIN_S)
 
     def do(self, step: Step) -> str:
-        """Carry out a step; return what is typed for it, empty when it cannot be done now."""
+        """Executes a step and returns its commands, or "" if it is not possible now."""
         self._typed.clear()
         self._number += 1
         try:
@@ -161,7 +161,7 @@ class RealWorld:
         return "\n".join(self._typed)
 
     def check(self) -> None:
-        """Raise AssertionError unless everything is as its users expect."""
+        """Raises AssertionError unless everything works as users expect."""
         up = self._of(State.UP)
         layout = replace(self._layout, nodes=tuple(machine.entry for machine in up))
         wrong = [machine.entry.name for machine in up if machine.ahead_s]
@@ -183,41 +183,43 @@ class RealWorld:
         self._add(machine)
 
     def _remove(self, which: int, _amount: int) -> None:
-        fit = [each for each in self._machines if self._can_do_without(each, removed=True)]
-        if not fit:
+        candidates = [each for each in self._machines if self._can_do_without(each, removed=True)]
+        if not candidates:
             return
-        gone = fit[which % len(fit)]
+        gone = candidates[which % len(candidates)]
         self._decide("remove", gone.entry.member, but=gone.entry.member)
         self._forget(gone)
         self._refresh()
         self._end_when_out(gone)
 
     def _replace(self, which: int, amount: int) -> None:
-        """Those that are away first, for nobody else brings them back when their disks are lost."""
+        """Replaces a node, preferably one that does not certify: only this mends a lost disk."""
         away = [each for each in self._machines if not each.certifies]
         old = _pick(away or self._machines, which)
         if amount % 2 and old.state is State.UP and self._can_do_without(old):
             self._kill(old)
         if old.state is not State.UP:
             self._lose_disk(old)
-        new = self._put_in_place_of(old)
+        new = self._register_successor(old)
         self._init(new)
         self._add(new)
         self._end_when_out(old)
 
     def _restore(self, which: int, _amount: int) -> None:
-        """A member's node begins again from what another member's node has sent it."""
-        fit = [each for each in self._machines if not each.certifies or self._can_do_without(each)]
-        if not fit:
+        """Replaces a member's node with one restored from a backup of another member's node."""
+        candidates = [
+            each for each in self._machines if not each.certifies or self._can_do_without(each)
+        ]
+        if not candidates:
             return
-        old = _pick(fit, which)
+        old = _pick(candidates, which)
         sender = _pick([each for each in self._of(State.UP) if each is not old], which)
         backup = self._path / f"backup-{self._number}"
         key = self._layout.key_file(f"{sender.entry.member}/admin")
         called = ("--profile", profile_path(self._layout.path), "--key", key)
         self._type("node", "backup", "--node", sender.entry.name, *called, backup)
         self._lose_disk(old)
-        new = self._put_in_place_of(old)
+        new = self._register_successor(old)
         new.signs = False
         data = self._init(new) / "data"
         self._shell("rm", "-r", data)
@@ -226,8 +228,8 @@ class RealWorld:
         self._type("node", "audit", data)
         self._add(new)
 
-    def _put_in_place_of(self, old: Machine) -> Machine:
-        """Have a member's admin put another node on record; it is not made yet."""
+    def _register_successor(self, old: Machine) -> Machine:
+        """Registers a successor for a node, as its member's admin. Does not create the node yet."""
         member = old.entry.member
         new = Machine(_new_entry(member, f"{member}-after{self._number}"))
         join_file = self._join_init(new.entry, member) / "join.json"
@@ -237,7 +239,7 @@ class RealWorld:
         return new
 
     def _recover(self, which: int, _amount: int) -> None:
-        """All nodes but one burn, and the members go on with fresh ones."""
+        """Destroys all nodes but one, and recovers the consortium with fresh nodes."""
         survivor = _pick(self._of(State.UP), which)
         for machine in self._machines:
             if machine is not survivor and machine.state is not State.OFF:
@@ -251,16 +253,16 @@ class RealWorld:
         recovery = self._path / f"recovery-{self._number}.json"
         config = ("--config", old / "node.toml")
         self._recovery("statement", *config, "--out", statement)
-        news, joins = [], list[object]()
+        successors, joins = [], list[object]()
         for machine in self._machines:
             member = machine.entry.member
-            news.append(Machine(_new_entry(member, f"{member}-after{self._number}")))
-            joins += ["--join", self._join_init(news[-1].entry, member) / "join.json"]
+            successors.append(Machine(_new_entry(member, f"{member}-after{self._number}")))
+            joins += ["--join", self._join_init(successors[-1].entry, member) / "join.json"]
         self._recovery("draft", recovery, *config, "--statement", statement, *joins)
-        for machine in news[: default_quorum(len(news))]:
+        for machine in successors[: default_quorum(len(successors))]:
             key = self._layout.key_file(f"{machine.entry.member}/admin")
             self._recovery("sign", recovery, "--identity", key)
-        for machine in news:
+        for machine in successors:
             folder = ("--dir", self._layout.node_folder(machine.entry))
             data = ("--data", old / "data") if machine.entry.member == survivor.entry.member else ()
             self._recovery("apply", recovery, *folder, "--genesis", self._layout.genesis, *data)
@@ -269,7 +271,7 @@ class RealWorld:
         profile.unlink()
         self._recovery("profile", recovery, "--out", profile)
         self._machines = []
-        for machine in news:
+        for machine in successors:
             self._add(machine)
 
     def _recovery(self, *words: object) -> None:
@@ -296,7 +298,7 @@ class RealWorld:
         self._decide("rules", f"{name}={least + self._number}")
 
     def _decide(self, *change: object, but: str = "") -> None:
-        """Have the members propose a change and vote for it until it has passed."""
+        """Proposes a change and has the members vote for it until it passes."""
         first, *others = (m for m in self._layout.members if m != but)
         proposed = self._by(first, "consortium", "propose", *change)
         (event, *more) = proposed["events"]
@@ -313,10 +315,10 @@ class RealWorld:
         self._lose_for_a_while(which, State.OFF)
 
     def _lose_for_a_while(self, which: int, state: State) -> None:
-        fit = [each for each in self._of(State.UP) if self._can_do_without(each)]
-        if not fit:
+        candidates = [each for each in self._of(State.UP) if self._can_do_without(each)]
+        if not candidates:
             return
-        machine = _pick(fit, which)
+        machine = _pick(candidates, which)
         if state is State.OFF:
             self._kill(machine)
         else:
@@ -324,7 +326,7 @@ class RealWorld:
             machine.state = state
 
     def _bring_back(self, which: int, _amount: int) -> None:
-        """Start or wake a node that is away; when none is, start one again."""
+        """Starts or resumes a node that is not up; if all are up, restarts one."""
         away = [each for each in self._machines if each.state is not State.UP]
         machine = _pick(away or self._machines, which)
         if machine.state is State.STILL:
@@ -336,7 +338,7 @@ class RealWorld:
         self._start(machine)
 
     def _pause(self, which: int, amount: int) -> None:
-        """One machine stands still, all sleep, or all are switched off, for long."""
+        """Freezes one machine, or suspends or switches off all of them for a long time."""
         kind, length = amount % 3, SILENCES_S[amount // 3 % len(SILENCES_S)]
         up = self._of(State.UP)
         if kind == 0:
@@ -355,24 +357,24 @@ class RealWorld:
                 self._start(machine)
 
     def _set_clock(self, which: int, amount: int) -> None:
-        """Set the clock of one machine that is up wrong, or right again."""
+        """Sets the clock of one running machine wrong, or corrects it."""
         up = self._of(State.UP)
         wrong = [each for each in up if each.ahead_s]
-        fit = up if 2 * (len(wrong) + 1) < len(up) else wrong
-        if not fit:
+        candidates = up if 2 * (len(wrong) + 1) < len(up) else wrong
+        if not candidates:
             return
-        machine = _pick(fit, which)
+        machine = _pick(candidates, which)
         machine.ahead_s = 0 if machine.ahead_s else WRONG_BY_S[amount % len(WRONG_BY_S)]
-        self._tell_time(machine)
+        self._write_clock(machine)
         self._typed.append(f"echo {machine.ahead_s} > {self._named(machine)}/clock_ahead_s")
 
     def _pass(self, seconds: int) -> None:
         self._typed.append(f"sleep {seconds}")
         self.passed_s += seconds
         for machine in self._machines:
-            self._tell_time(machine)
+            self._write_clock(machine)
 
-    def _tell_time(self, machine: Machine) -> None:
+    def _write_clock(self, machine: Machine) -> None:
         folder = self._layout.node_folder(machine.entry)
         shifted_clock.sleep(folder, self.passed_s)
         shifted_clock.shift(folder, machine.ahead_s)
@@ -385,7 +387,7 @@ class RealWorld:
             file.write("\n[consensus]\ntick_ms = 60\n")
         self._machines.append(machine)
         self._lay_out()
-        self._tell_time(machine)
+        self._write_clock(machine)
         self._start(machine)
 
     def _forget(self, machine: Machine) -> None:
@@ -418,7 +420,7 @@ class RealWorld:
         machine.state = State.OFF
 
     def _end_when_out(self, gone: Machine) -> None:
-        """End the process of a node that belongs no more, once the others order without it."""
+        """Kills a removed node once the others order without it."""
         if gone.state is State.UP:
             up = [machine.entry for machine in self._of(State.UP)]
             wait_until_out(replace(self._layout, nodes=tuple(up)))
@@ -443,7 +445,7 @@ class RealWorld:
     def _process(self, entry: NodeEntry) -> NodeProcess:
         return NodeProcess(self._layout.node_folder(entry))
 
-    # Who is needed.
+    # Which nodes are needed.
 
     def _of(self, state: State) -> list[Machine]:
         return [machine for machine in self._machines if machine.state is state]
@@ -452,7 +454,7 @@ class RealWorld:
         return sum(machine.certifies for machine in self._machines)
 
     def _can_do_without(self, machine: Machine, *, removed: bool = False) -> bool:
-        """Whether the others certify without it, and a majority of their clocks is right."""
+        """Returns whether the others can certify without it, and most of their clocks are right."""
         members = len(self._machines)
         others = [each for each in self._machines if each is not machine]
         up = [each for each in others if each.state is State.UP]
@@ -460,10 +462,10 @@ class RealWorld:
         right = 2 * sum(each.ahead_s != 0 for each in up) < len(up)
         return enough and right and not (removed and members == MEMBERS - 1)
 
-    # Typing.
+    # Commands.
 
     def _join_init(self, entry: NodeEntry, member: str = "") -> Path:
-        """Make the keys and the join file of a new node, of a new member unless one is named."""
+        """Creates a new node's keys and join file, for a new member unless `member` is given."""
         folder = self._layout.node_folder(entry)
         identity = ("--identity", self._layout.key_file(f"{member}/admin")) if member else ()
         addresses = (
@@ -475,18 +477,18 @@ class RealWorld:
         return folder
 
     def _init(self, machine: Machine) -> Path:
-        """Make the folder of a node that its member has put on record; return it."""
+        """Creates and returns the folder of a node that its member has registered."""
         folder = self._layout.node_folder(machine.entry)
-        made = ("--id", machine.entry.name, "--genesis", self._layout.genesis)
-        self._type("node", "init", *made, "--dir", folder, "--join", folder / "join.json")
+        options = ("--id", machine.entry.name, "--genesis", self._layout.genesis)
+        self._type("node", "init", *options, "--dir", folder, "--join", folder / "join.json")
         return folder
 
     def _refresh(self) -> None:
-        """Bring the devnet's profile up to date."""
+        """Updates the devnet's profile."""
         self._by(self._layout.members[0], "consortium", "profile", profile_path(self._layout.path))
 
     def _by(self, member: str, *words: object) -> Any:
-        """Have the admin of a member type a command."""
+        """Runs a command as a member's admin."""
         where = ("--devnet", self._layout.path, "--as", f"{member}/admin", "--timeout", 180)
         return self._type(*words, *where)
 
@@ -516,7 +518,7 @@ def _new_entry(member: str, name: str) -> NodeEntry:
 
 @contextmanager
 def temporary_world() -> Iterator[RealWorld]:
-    """A consortium in a folder that is deleted afterwards."""
+    """Runs a consortium in a folder that is deleted afterwards."""
     with TemporaryDirectory() as folder, real_world(Path(folder)) as world:
         yield world
 

@@ -1,4 +1,4 @@
-"""What the users of a walked consortium do after every step, and what they expect of it."""
+"""The checks that clients run after every step of a walk on real processes."""
 
 import asyncio
 import shutil
@@ -18,26 +18,26 @@ from twinledger.proofs.verify import verify
 from twinledger.twins.access_rules import Permission
 
 WITHIN_S: Final = 240
-"""By then a busy machine has done what an idle one does at once. Nothing waits for this to pass."""
+"""A timeout that is generous even for a busy machine. No passing test waits this long."""
 POLL_S: Final = 0.2
 TWIN: Final = "pump"
 
 
 class Users:
-    """Clients who write, read, and have their old transactions proven."""
+    """Clients that write, read, and request proofs of their old transactions."""
 
     def __init__(self, folder: Path) -> None:
-        """`folder` is where the client that comes back keeps its profile and its head."""
+        """Uses `folder` for the profile and the head of the returning client."""
         self._returning = folder / "returning.toml"
         self._first_head = folder / "first.head"
         self._written = 0
         self._transactions: list[bytes] = []
 
     def check(self, up: Layout, recorded: Sequence[NodeEntry], wrong: Collection[str]) -> None:
-        """Raise AssertionError unless the nodes that are up serve everybody.
+        """Raises AssertionError unless the running nodes serve all clients.
 
-        `recorded` are all nodes that the ledger must name, `wrong` those of them that are up and
-        whose clocks are wrong.
+        `recorded` are all nodes that must be on the ledger; `wrong` names those that are running
+        with a wrong clock.
         """
         try:
             asyncio.run(self._check(up, {node.name for node in recorded}))
@@ -53,15 +53,15 @@ class Users:
                 created = op.create_twin(TWIN, [op.set_property("count", 0)])
                 allowed = put_rule(TWIN, rule("everyone", [Permission.READ, Permission.WRITE]))
                 await ledger.submit(created, allowed, certified=True, timeout_seconds=WITHIN_S)
-        kept = await asyncio.gather(*(self._write(up, node) for node in up.nodes))
+        transaction_ids = await asyncio.gather(*(self._write(up, node) for node in up.nodes))
         self._written += len(up.nodes)
-        self._transactions += kept
+        self._transactions += transaction_ids
         await _settled(up)
         await asyncio.gather(*(self._read(up, node) for node in up.nodes))
         await self._come_back(up)
 
     async def _write(self, up: Layout, node: NodeEntry) -> bytes:
-        """Write through one node as a new client; return the transaction's id."""
+        """Writes through one node as a new client, and returns the transaction's id."""
         async with _client(up, node) as ledger:
             change = op.update_twin(TWIN, [op.increment_property("count", 1)])
             receipt = await ledger.submit(change, certified=True, timeout_seconds=WITHIN_S)
@@ -79,7 +79,7 @@ class Users:
         assert not ledger.uncertified_height, f"{where} says that what it proves is old"
 
     async def _come_back(self, up: Layout) -> None:
-        """Read as a client that was away since the beginning and has got a fresh profile."""
+        """Reads as a client that has been away since the beginning and has a fresh profile."""
         shutil.copy(profile_path(up.path), self._returning)
         head = self._returning.with_name(f"{self._returning.name}.head")
         if self._first_head.exists():
@@ -93,16 +93,18 @@ class Users:
 
 
 def wait_until_out(up: Layout) -> None:
-    """Wait until none orders that the ledger does not name."""
+    """Waits until no removed node is still ordering."""
 
     def out(statuses: Sequence[NodeStatus]) -> bool:
-        return not any("still ordering" in said for each in statuses for said in each.warnings)
+        return not any(
+            "still ordering" in warning for each in statuses for warning in each.warnings
+        )
 
     asyncio.run(_until(up, out, "a node that was removed goes on ordering"))
 
 
 async def _settled(up: Layout) -> None:
-    """Wait until all nodes that are up have executed and certified the same."""
+    """Waits until all running nodes have executed and certified the same head."""
 
     def same(statuses: Sequence[NodeStatus]) -> bool:
         heights = {height for s in statuses for height in (s.applied_height, s.certified_height)}
@@ -112,7 +114,7 @@ async def _settled(up: Layout) -> None:
 
 
 async def _clocks_named(up: Layout, wrong: Collection[str]) -> None:
-    """Wait until every node warns of the clocks that are wrong, and of no other."""
+    """Waits until every node warns of exactly the wrong clocks."""
 
     def exactly(statuses: Sequence[NodeStatus]) -> bool:
         return all(_warns_of(each, name) == (name in wrong) for each in statuses for name in names)
@@ -123,11 +125,13 @@ async def _clocks_named(up: Layout, wrong: Collection[str]) -> None:
 
 def _warns_of(status: NodeStatus, name: str) -> bool:
     begins = "This machine's clock is" if status.node_id == name else f"The clock of {name} is"
-    return any(said.startswith(begins) for said in status.warnings)
+    return any(warning.startswith(begins) for warning in status.warnings)
 
 
-async def _until(up: Layout, holds: Callable[[Sequence[NodeStatus]], bool], what: str) -> None:
-    """Wait until all nodes that are up answer, follow one leader, and something holds of them."""
+async def _until(
+    up: Layout, condition: Callable[[Sequence[NodeStatus]], bool], failure: str
+) -> None:
+    """Waits until all running nodes answer, follow one leader, and satisfy a condition."""
     deadline = time.monotonic() + WITHIN_S
     while True:
         views = await view_nodes(up)
@@ -135,14 +139,14 @@ async def _until(up: Layout, holds: Callable[[Sequence[NodeStatus]], bool], what
             process = NodeProcess(up.node_folder(view.entry))
             assert view.pid is not None, f"{view.entry.name} has ended: {process.log_tail()}"
         statuses = [view.status for view in views if view.status is not None]
-        if len(statuses) == len(views) and agreed_leader(views) and holds(statuses):
+        if len(statuses) == len(views) and agreed_leader(views) and condition(statuses):
             return
-        assert time.monotonic() < deadline, f"{what}:\n{_described(up, views)}"
+        assert time.monotonic() < deadline, f"{failure}:\n{_described(up, views)}"
         await asyncio.sleep(POLL_S)
 
 
 def _described(up: Layout, views: Sequence[NodeView]) -> str:
-    """How each node is, or the end of its log when it does not answer."""
+    """Returns each node's status, or the end of its log if it does not answer."""
     return "\n".join(
         f"{view.entry.name}: {view.status or NodeProcess(up.node_folder(view.entry)).log_tail()}"
         for view in views
@@ -150,12 +154,12 @@ def _described(up: Layout, views: Sequence[NodeView]) -> str:
 
 
 async def _voting(up: Layout, recorded: set[str]) -> None:
-    """Wait until the ledger names exactly these nodes, and those that are up vote."""
+    """Waits until the ledger lists exactly these nodes, and the running ones vote."""
     deadline = time.monotonic() + WITHIN_S
     async with _client(up) as ledger:
         while True:
-            found = await ledger.consortium(timeout_seconds=WITHIN_S)
-            votes = {str(node.node_id): node.voter for _, node in found.consortium.nodes}
+            current = await ledger.consortium(timeout_seconds=WITHIN_S)
+            votes = {str(node.node_id): node.voter for _, node in current.consortium.nodes}
             if set(votes) == recorded and all(votes[node.name] for node in up.nodes):
                 return
             assert time.monotonic() < deadline, f"{votes}, not all of {recorded}"
@@ -163,7 +167,7 @@ async def _voting(up: Layout, recorded: set[str]) -> None:
 
 
 def _client(up: Layout, node: NodeEntry | None = None) -> AbstractAsyncContextManager[Ledger]:
-    """A client that has kept nothing, of one node alone when it is named."""
+    """Returns a client without saved state, restricted to `node` if one is given."""
     return connect(
         [node.client_address] if node else [],
         profile=up.profile,

@@ -1,7 +1,7 @@
-"""A whole consortium in one thread and in virtual time, changed by the commands of its operators.
+"""A whole consortium in one thread and in virtual time, driven by its operators' commands.
 
-Everything is real but for threads, sockets and clocks: `virtual_time` and `virtual_network` stand
-in for them.
+Everything is real except threads, sockets and clocks, which `virtual_time` and `virtual_network`
+replace.
 """
 
 import asyncio
@@ -68,7 +68,7 @@ FOUNDERS: Final = 4
 NEWCOMERS_MAX: Final = 2
 MEMBERS_MIN: Final = 4
 WITHIN_S: Final = 120.0
-"""Of virtual time, for anything that takes other nodes."""
+"""The timeout, in virtual time, for anything that involves other nodes."""
 TWIN: Final = "pump-7"
 
 _MEMORY: Final = Path("/dev/shm")
@@ -76,7 +76,7 @@ _TICK_MS: Final = 60
 _MINUTE_S: Final = 60.0
 _DAY_S: Final = 86_400.0
 _PAUSES_S: Final = (5.0, 30.0, _MINUTE_S, 3_600.0, _DAY_S, 14 * _DAY_S, 800 * _DAY_S)
-"""The last is longer than certificates count."""
+"""The lengths of pauses. The last exceeds the validity of transport certificates."""
 _AHEAD_S: Final = (1.5, 15.0, _MINUTE_S, 3_600.0, _DAY_S, 365 * _DAY_S)
 _RULES: Final = {
     "max_clock_lead_us": (10_000_000, 5_000_000, 20_000_000),
@@ -85,19 +85,19 @@ _RULES: Final = {
     "proposal_lifetime_us": (604_800_000_000, 86_400_000_000),
     "remove_member_percent": (50, 66),
 }
-"""What a vote may change, and to what; each begins with the first value."""
+"""The rules that a vote may change, with their values; the first is the initial one."""
 
 
 class Errors(logging.Handler):
-    """Keeps what a node logs as an error: an honest consortium gives no reason for any."""
+    """Collects the errors that nodes log: an honest consortium should log none."""
 
     def __init__(self) -> None:
         super().__init__(logging.ERROR)
-        self.found: list[str] = []
+        self.messages: list[str] = []
 
     def emit(self, record: logging.LogRecord) -> None:
         machine = ON.get()
-        self.found.append(f"{machine.name if machine else 'a client'}: {self.format(record)}")
+        self.messages.append(f"{machine.name if machine else 'a client'}: {self.format(record)}")
 
 
 @dataclass(eq=False, slots=True)
@@ -105,7 +105,7 @@ class Site:
     """A member's machine with its node.
 
     Attributes:
-        signs: Whether it cosigns heads: what was restored from a backup does not.
+        signs: Whether it cosigns heads; a node restored from a backup does not.
     """
 
     member: str
@@ -123,18 +123,18 @@ class Site:
         return self.running is not None
 
     def context(self) -> Context:
-        """Return a context in which code runs on this machine, by its clock."""
+        """Returns a context in which code runs on this machine, with its clock."""
         context = copy_context()
         context.run(ON.set, self.machine)
         return context
 
     def wrong_clocks(self) -> set[str]:
-        """Return the nodes whose clocks this one warns of."""
+        """Returns the nodes whose clocks this node warns of."""
         assert self.node is not None
         return {node or self.node_id for node in clock_warnings(self.node.parts.replica.clock)}
 
     async def run(self, peers: Profile | None, tick_ms: int) -> None:
-        """Run the node as its process does. One that is killed closes nothing in order."""
+        """Runs the node as its process would. A killed node does not shut down cleanly."""
         settings = load(self.folder / "node.toml")
         consensus = settings.consensus.model_copy(update={"tick_ms": tick_ms})
         settings = settings.model_copy(update={"consensus": consensus})
@@ -152,7 +152,7 @@ class Site:
 
 @dataclass(slots=True)
 class SimulatedWorld:
-    """A consortium that steps are carried out on."""
+    """The `World` that runs in virtual time."""
 
     folder: Path
     loop: VirtualLoop
@@ -162,18 +162,18 @@ class SimulatedWorld:
     tick_ms: int
     sites: dict[str, Site] = field(default_factory=dict)
     _typed: list[str] = field(default_factory=list)
-    """What the present step has done so far."""
+    """The commands of the current step so far."""
     _heads: list[TrustedHead] = field(default_factory=list)
-    """Verified after earlier steps."""
-    _made: int = 0
+    """The heads verified after earlier steps."""
+    _serial: int = 0
     _written: list[bytes] = field(default_factory=list)
-    """The ids of the transactions that counted one up."""
+    """The ids of the transactions that incremented the counter."""
     _rules: dict[str, int] = field(default_factory=lambda: {n: v[0] for n, v in _RULES.items()})
 
-    # What operators do.
+    # Operator actions.
 
     def command(self, *words: object) -> Any:
-        """Run a command as it is typed; return what it answers."""
+        """Runs a twinledger command and returns its JSON output."""
         self._typed.append(self._plain(shlex.join(["twinledger", *map(str, words)])))
         done = CliRunner().invoke(root, [*map(str, words), "--json"])
         if done.exception is not None and not isinstance(done.exception, SystemExit):
@@ -182,14 +182,14 @@ class SimulatedWorld:
         return json.loads(done.stdout)
 
     def _note(self, what: str) -> None:
-        """Note what is done without a command of this program's."""
+        """Records an action that has no twinledger command."""
         self._typed.append(f"# {what}")
 
     def _plain(self, text: str) -> str:
         return text.replace(f"{self.folder}/", "")
 
     def profile(self, member: str) -> Path:
-        """The profile by which a member's admin calls; the head that it has read by stays there."""
+        """Writes and returns the profile of a member's admin; its trusted head stays beside it."""
         path = self.folder / f"{member}.toml"
         replace(self.trusted, key=self.key(member)).save(path)
         return path
@@ -199,7 +199,7 @@ class SimulatedWorld:
 
     @property
     def followed(self) -> Path:
-        """The profile's file of a client that is there from the beginning."""
+        """The profile file of a client that has existed since the beginning."""
         return self.folder / "profile.toml"
 
     @property
@@ -212,7 +212,7 @@ class SimulatedWorld:
         site.running = self.loop.create_task(site.run(peers, self.tick_ms), context=site.context())
 
     def end(self, site: Site, *, killed: bool) -> None:
-        """Have a node's process end."""
+        """Stops or kills a node."""
         self._note(f"{site.node_id} {'is killed' if killed else 'stops'}")
         running, site.running = site.running, None
         assert running is not None
@@ -236,15 +236,17 @@ class SimulatedWorld:
 
         return self.loop.run_until_complete(whole())
 
-    def until(self, holds: Callable[[], object], what: str) -> None:
-        """Let time pass until something holds."""
+    def until(self, condition: Callable[[], object], description: str) -> None:
+        """Advances time until a condition is true."""
         deadline = self.loop.now_s + WITHIN_S
-        while not holds():
+        while not condition():
             self._look_for_faults()
-            assert self.loop.now_s < deadline, f"not within {WITHIN_S:g} s: {what}; {self._shown()}"
+            assert self.loop.now_s < deadline, (
+                f"not within {WITHIN_S:g} s: {description}; {self._newest_heads()}"
+            )
             self.run(asyncio.sleep(0.1))
 
-    # What is possible now.
+    # The current state.
 
     @property
     def up(self) -> list[Site]:
@@ -269,7 +271,7 @@ class SimulatedWorld:
         return signing - default_quorum(len(self.sites))
 
     def _caller(self) -> str:
-        """A member whose admin asks."""
+        """Returns a member whose admin can make calls."""
         return next(iter(self.sites))
 
     def do(self, step: Step) -> str:
@@ -283,8 +285,8 @@ class SimulatedWorld:
     def _join(self, step: Step) -> None:
         if len(self.sites) >= self.members_max or self.spare < 1:
             return
-        self._made += 1
-        member = f"company{self._made}"
+        self._serial += 1
+        member = f"company{self._serial}"
         site = self._new_site(member, f"{member}-1")
         shutil.copy(site.folder / f"{member}.admin.key", self.key(member))
         self._decide("admit", site.folder / "join.json")
@@ -293,7 +295,7 @@ class SimulatedWorld:
     def _remove(self, step: Step) -> None:
         gone = self._pick(list(self.sites.values()), step)
         others = [site for site in self.up if site is not gone and site.signs]
-        # All who stay certify it, and one more may fail afterwards.
+        # The remaining nodes must be able to certify it, with one to spare afterwards.
         if len(self.sites) <= MEMBERS_MIN or len(others) < default_quorum(len(self.sites)):
             return
         self._decide("remove", gone.member, but=gone.member)
@@ -311,10 +313,10 @@ class SimulatedWorld:
 
     def _replace(self, step: Step) -> None:
         old = self._pick(list(self.sites.values()), step)
-        self._put_in_place(old)
+        self._replace_site(old)
 
     def _restore(self, step: Step) -> None:
-        """A node's disk is lost, and its member has a backup; what is made of it signs nothing."""
+        """Replaces a node whose disk is lost with one restored from a backup, which cannot sign."""
         if self.spare < 1:
             return
         old = self._pick([site for site in self.up if site.signs], step)
@@ -322,12 +324,12 @@ class SimulatedWorld:
         profile = self.profile(old.member)
         self.command("node", "backup", "--node", old.node_id, "--profile", profile, backup)
         self.end(old, killed=True)
-        self._put_in_place(old, backup)
+        self._replace_site(old, backup)
 
-    def _put_in_place(self, old: Site, backup: Path | None = None) -> None:
-        """Have a member replace its node, and start the new one."""
-        self._made += 1
-        new = self._new_site(old.member, f"{old.member}-{self._made + 1}", own=True)
+    def _replace_site(self, old: Site, backup: Path | None = None) -> None:
+        """Replaces a member's node, and starts the new one."""
+        self._serial += 1
+        new = self._new_site(old.member, f"{old.member}-{self._serial + 1}", own=True)
         join, profile = new.folder / "join.json", self.profile(old.member)
         self.command("consortium", "replace-node", old.node_id, join, "--profile", profile)
         self._bring(new, backup)
@@ -335,8 +337,8 @@ class SimulatedWorld:
             self.end(old, killed=False)
 
     def _new_site(self, member: str, node_id: str, *, own: bool = False) -> Site:
-        """Make a node's keys and its join file; `own` when the member has an admin already."""
-        port = 20_000 + 2 * self._made
+        """Creates a node's keys and join file; `own` means that the member already has an admin."""
+        port = 20_000 + 2 * self._serial
         site = Site(member, node_id, self.folder / node_id, f"127.0.0.1:{port}", Machine(node_id))
         words: list[object] = ["--member", member, "--node", node_id]
         words += ["--client-address", site.address, "--peer-address", f"127.0.0.1:{port + 1}"]
@@ -346,7 +348,7 @@ class SimulatedWorld:
         return site
 
     def _bring(self, site: Site, backup: Path | None = None) -> None:
-        """Start a node that is on record, and wait until it votes."""
+        """Starts a node that is registered on the ledger, and waits until it votes."""
         join, genesis = site.folder / "join.json", self.folder / "genesis.json"
         fresh = self.folder / "fresh.toml"
         self.command("consortium", "profile", fresh, "--profile", self.profile(self._caller()))
@@ -362,19 +364,19 @@ class SimulatedWorld:
         self.until(lambda: self._votes(site), f"{site.node_id} votes")
 
     def _votes(self, site: Site) -> bool:
-        """Whether every node that is up has it on record that this one takes part in ordering."""
+        """Returns whether every running node has this one recorded as a voter."""
         records = [
             each.node.ports.authenticator.consortium().nodes for each in self.up if each.node
         ]
         voters = [{node.node_id for _, node in nodes if node.voter} for nodes in records]
-        return all(site.node_id in found for found in voters)
+        return all(site.node_id in ids for ids in voters)
 
     def _decide(self, *change: object, but: str = "") -> None:
-        """Have a member propose a change, and others vote until it is decided."""
+        """Proposes a change and has the other members vote for it until it passes."""
         first, *others = [member for member in self.sites if member != but]
         propose = ("consortium", "propose", *change, "--profile", self.profile(first))
-        made = self.command(*propose)
-        number = made["events"][0]["subject"]
+        result = self.command(*propose)
+        number = result["events"][0]["subject"]
         for member in others:
             vote = ("consortium", "vote", number, "--approve", "--profile", self.profile(member))
             if any("PASSED" in str(event) for event in self.command(*vote)["events"]):
@@ -400,7 +402,7 @@ class SimulatedWorld:
         name = list(_RULES)[step.which % len(_RULES)]
         others = [value for value in _RULES[name] if value != self._rules[name]]
         self._rules[name] = others[step.amount % len(others)]
-        # Now and then so many nodes are off that the others order, but certify nothing.
+        # Sometimes switch off so many nodes that the others can order but not certify.
         off = [site for site in self.up if site.signs][: self.spare + 1]
         if step.amount % 3 or 2 * (len(self.up) - len(off)) <= len(self.sites):
             off = []
@@ -423,7 +425,7 @@ class SimulatedWorld:
             self.run(writing)
 
     def _start(self, step: Step) -> None:
-        """Start a node that is down, or one again that is up."""
+        """Starts a node that is down; if all are up, restarts one."""
         site = self._pick(self.down or self.up, step)
         if site.up:
             if self.spare < 1:
@@ -432,7 +434,7 @@ class SimulatedWorld:
         self.start(site, self.trusted)
 
     def _pause(self, step: Step) -> None:
-        """One node stands still while the others go on, or all do."""
+        """Freezes one node while the others continue, or freezes all."""
         pause_s = _PAUSES_S[step.amount % len(_PAUSES_S)]
         still = self.up if step.which % 2 else [self._pick(self.up, step)]
         if pause_s > _MINUTE_S:
@@ -457,25 +459,25 @@ class SimulatedWorld:
         self._note(f"the clock of {site.node_id} is {ahead_s:+g} s off")
 
     def _recover(self, step: Step) -> None:
-        """All nodes are lost but one, and the members go on from what that one has."""
+        """Destroys all nodes but one, and recovers the consortium from the survivor."""
         members = list(self.sites)
         needed = default_quorum(len(members))
         old = dict(self.sites)
-        kept = [site for site in self.up if site.signs]
-        survivor = kept[step.which % len(kept)]
-        self.run(asyncio.sleep(2.0))  # what is certified is on its disk by then
+        signing = [site for site in self.up if site.signs]
+        survivor = signing[step.which % len(signing)]
+        self.run(asyncio.sleep(2.0))  # lets the newest certificate reach its disk
         for site in self.up:
             self.end(site, killed=site is not survivor)
         self._note(f"all nodes are lost but {survivor.node_id}")
-        statement = self.folder / f"{self._made}.statement"
-        recovery = self.folder / f"{self._made}.recovery"
+        statement = self.folder / f"{self._serial}.statement"
+        recovery = self.folder / f"{self._serial}.recovery"
         config = ("--config", survivor.folder / "node.toml")
         recover = ("consortium", "recover")
         self.command(*recover, "statement", *config, "--out", statement)
         new, joins = list[Site](), list[object]()
         for member in members:
-            self._made += 1
-            new.append(self._new_site(member, f"{member}-{self._made + 1}", own=True))
+            self._serial += 1
+            new.append(self._new_site(member, f"{member}-{self._serial + 1}", own=True))
             joins += ["--join", new[-1].folder / "join.json"]
         self.command(*recover, "draft", recovery, *config, "--statement", statement, *joins)
         for member in members[:needed]:
@@ -485,7 +487,7 @@ class SimulatedWorld:
             if site.member == survivor.member:
                 words += ["--data", survivor.folder / "data"]
             self.command(*recover, "apply", *words)
-        fresh = self.folder / f"{self._made}.toml"
+        fresh = self.folder / f"{self._serial}.toml"
         self.command(*recover, "profile", recovery, "--out", fresh)
         Profile.load(fresh).save(self.followed)
         for site in new:
@@ -498,11 +500,11 @@ class SimulatedWorld:
     def _pick(sites: list[Site], step: Step) -> Site:
         return sites[step.which % len(sites)]
 
-    # What must hold after every step.
+    # The checks after every step.
 
     def check(self) -> None:
         self.until(lambda: all(site.node for site in self.up), "all nodes are up")
-        self._read_on()  # while some may still be behind
+        self._read_as_oldest_client()  # while some may still be behind
         self._certified()
         self.run(self.write_and_read(*self.up))
         self._certified()
@@ -517,7 +519,7 @@ class SimulatedWorld:
         self.until(self._agree, "all nodes agree on one head and have it certified")
 
     def client(self, site: Site, *, discover: bool = False) -> AbstractAsyncContextManager[Ledger]:
-        """A client that only has a profile: of one node, or with `discover` beginning there."""
+        """Returns a client with only a profile, of one node or, with `discover`, starting there."""
         return connect(
             site.address,
             profile=self.trusted,
@@ -528,7 +530,7 @@ class SimulatedWorld:
 
     @contextmanager
     def connected(self, site: Site, *, discover: bool = False) -> Iterator[Ledger]:
-        """Keep such a client open while other things are done."""
+        """Keeps such a client open for the duration of the block."""
         stack = AsyncExitStack()
         try:
             yield self.run(stack.enter_async_context(self.client(site, discover=discover)))
@@ -536,7 +538,7 @@ class SimulatedWorld:
             self.run(stack.aclose())
 
     async def write(self, ledger: Ledger, *, certified: bool = False) -> None:
-        """Count one up, on a twin that the first write makes."""
+        """Increments the counter of a twin, which the first write creates."""
         changes = [op.update_twin(TWIN, [op.increment_property("count", 1)])]
         if not self._written:
             allowed = put_rule(TWIN, rule("everyone", [Permission.READ, Permission.WRITE]))
@@ -544,7 +546,7 @@ class SimulatedWorld:
         self._written.append((await ledger.submit(*changes, certified=certified)).transaction_id)
 
     async def write_and_read(self, *sites: Site) -> None:
-        """Write through these nodes at once, and read at each that no write was lost or doubled."""
+        """Writes through these nodes at once; checks at each that no write is lost or doubled."""
         async with AsyncExitStack() as stack:
             ledgers = [await stack.enter_async_context(self.client(site)) for site in sites]
             if not self._written:
@@ -556,22 +558,22 @@ class SimulatedWorld:
                 written = len(self._written)
                 assert count == written, f"{site.node_id} counts {count!r} of {written} writes"
 
-    def _shown(self) -> dict[str, tuple[str, int, int]]:
-        """Of each node that is up: its newest block, the height, and the certified one."""
-        shown = dict[str, tuple[str, int, int]]()
+    def _newest_heads(self) -> dict[str, tuple[str, int, int]]:
+        """Returns each running node's newest block hash, height and certified height."""
+        heads = dict[str, tuple[str, int, int]]()
         for site in self.up:
             if site.node is not None:
                 feed, chain = site.node.parts.feed, site.node.resources.stores.chain
                 newest = chain.header(feed.height).hash().hex()[:8]
-                shown[site.node_id] = (newest, feed.height, feed.certified_height)
-        return shown
+                heads[site.node_id] = (newest, feed.height, feed.certified_height)
+        return heads
 
     def _agree(self) -> bool:
-        heads = set(self._shown().values())
+        heads = set(self._newest_heads().values())
         return len(heads) == 1 and all(height == certified for _, height, certified in heads)
 
-    def _read_on(self) -> None:
-        """Have the oldest client follow whom to trust, and an old head and write proven again."""
+    def _read_as_oldest_client(self) -> None:
+        """Updates the oldest client's trust, and proves an old head and an old write again."""
 
         async def read() -> None:
             identity = Identity.load(self.key(self._caller()))
@@ -579,8 +581,8 @@ class SimulatedWorld:
             async with connect(profile=self.followed, **to_any) as ledger:
                 await ledger.linearize()
                 await ledger.head()
-                before = self._heads[len(self._heads) // 2] if self._heads else None
-                proof = await ledger.prove(proofs.head(), trusted=before)
+                earlier = self._heads[len(self._heads) // 2] if self._heads else None
+                proof = await ledger.prove(proofs.head(), trusted=earlier)
                 assert proof.trusted_head is not None
                 self._heads.append(proof.trusted_head)
                 if self._written:
@@ -593,7 +595,7 @@ class SimulatedWorld:
             raise AssertionError(f"the oldest client: {error}") from error
 
     def _look_for_faults(self) -> None:
-        assert not self.errors.found, "\n".join(map(self._plain, self.errors.found))
+        assert not self.errors.messages, "\n".join(map(self._plain, self.errors.messages))
         for site in self.up:
             assert site.running is not None
             if site.running.done():
@@ -620,11 +622,11 @@ _STEPS: Final[Mapping[Kind, Callable[[SimulatedWorld, Step], None]]] = {
 def simulated(
     founders: int = FOUNDERS, round_trip_s: float = 0.0, tick_ms: int = _TICK_MS
 ) -> Iterator[SimulatedWorld]:
-    """A new consortium whose nodes run, all so far from each other."""
+    """Runs a new consortium whose nodes are all `round_trip_s` apart."""
     errors, logger = Errors(), logging.getLogger("twinledger")
     with ExitStack() as stack:
-        place = str(_MEMORY) if _MEMORY.is_dir() else None
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=place)))
+        parent = str(_MEMORY) if _MEMORY.is_dir() else None
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=parent)))
         loop = stack.enter_context(virtual_time())
         network = stack.enter_context(virtual_network())
         network.round_trip_s = round_trip_s
@@ -655,8 +657,8 @@ def simulated(
 
 
 def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextManager[Any]]:
-    """What a process of its own would have: its event loop, threads, ports, and room on disk."""
-    drawn = random.Random(0)  # the same steps are to go the same way again
+    """Yields the patches that replace a process's own event loop, threads, ports and disk space."""
+    drawn = random.Random(0)  # so that the same steps give the same run
     yield patch.object(random, "SystemRandom", lambda: drawn)
     yield patch.object(random, "uniform", drawn.uniform)
     yield patch.object(asyncio, "run", loop.run_until_complete)
@@ -665,7 +667,7 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
     yield patch.object(preparation, "MAX_INLINE_BYTES", 1 << 40)
     yield patch.object(creation, "free_ports", lambda count: list(range(10_000, 10_000 + count)))
     yield patch.object(key_rotation, "probe", network.probe)
-    # A hundred times an hour each node and client would check and read the same bytes again.
+    # Cache these: each node and client would verify and parse the same bytes 100 times an hour.
     for module, name in (
         (nacl.bindings, "crypto_sign_open"),
         (nacl.bindings, "crypto_core_ed25519_is_valid_point"),
@@ -680,7 +682,7 @@ def _patches(loop: VirtualLoop, network: Network) -> Iterator[AbstractContextMan
         (verify, "head_from_genesis"),
     ):
         yield patch.object(module, name, staticmethod(lru_cache(10_000)(getattr(module, name))))
-    for kind in (LeaderWatch, Pool, Rates, Shares):  # their clock is the default of an argument
+    for kind in (LeaderWatch, Pool, Rates, Shares):  # their clock is a default argument
         bound = kind.__init__.__defaults__
         clocks = tuple(time.monotonic if each is REAL_MONOTONIC else each for each in bound or ())
         yield patch.object(kind.__init__, "__defaults__", clocks)

@@ -1,7 +1,8 @@
-"""gRPC between machines of one process: the same channels, calls and errors, without sockets.
+"""gRPC between simulated machines in one process: channels, calls and errors without sockets.
 
-It stands in for the functions of `grpc` and `grpc.aio` that this project opens channels and servers
-by. Messages take `DELAY_S`, and come in order. A handshake compares certificates as TLS would.
+It replaces the functions of `grpc` and `grpc.aio` with which this project opens channels and
+servers. Messages take `DELAY_S` and arrive in order. A handshake compares certificates as TLS
+would.
 """
 
 import asyncio
@@ -44,7 +45,7 @@ End = tuple[grpc.StatusCode, str, tuple[tuple[str, str | bytes], ...]]
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """What one side of a TLS connection shows, and whom it accepts (PEM)."""
+    """The keys and certificates that one side of a connection presents, and its roots (PEM)."""
 
     pairs: Sequence[tuple[bytes, bytes]]
     roots: bytes | None
@@ -64,7 +65,7 @@ def _server_credentials(
 
 @dataclass(eq=False)
 class Server:
-    """Stands for a `grpc.aio.Server` of a machine."""
+    """A fake `grpc.aio.Server` on a machine."""
 
     network: "Network"
     handlers: Sequence[Any]
@@ -88,26 +89,26 @@ class Server:
         self.network.stop_listening(self)
         if grace and (served := [call.served for call in self.calls if call.served]):
             await asyncio.wait(served, timeout=grace)
-        await _hang_up(self.calls)
+        await _disconnect(self.calls)
         self.network.forget(self)  # only now: a kill meanwhile must find its calls
 
     def handler(self, details: "_Details") -> Any:
         for each in self.handlers:
-            found = each.service(details)
-            if found is not None:
-                return found
+            handler = each.service(details)
+            if handler is not None:
+                return handler
         return None
 
-    def shown(self, credentials: Credentials | None, name: str | None) -> bytes | None:
-        """The certificate that a handshake ends with here; None where it fails."""
+    def presented(self, credentials: Credentials | None, name: str | None) -> bytes | None:
+        """Returns the certificate that this server presents, or None if the handshake fails."""
         if credentials is None or self.credentials is None:
             return b"" if credentials is self.credentials else None
         certificates = [certificate for _, certificate in self.credentials.pairs]
         named = [each for each in certificates if name in host_names(to_der(each))]
-        shown = (named or certificates)[0]
+        presented = (named or certificates)[0]
         own = credentials.pairs[0][1] if credentials.pairs else b""
         accepted = self.credentials.roots is None or (own and own in self.credentials.roots)
-        return shown if accepted and shown == credentials.roots else None
+        return presented if accepted and presented == credentials.roots else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +119,7 @@ class _Details:
 
 @dataclass(eq=False)
 class Channel:
-    """Stands for a `grpc.aio.Channel`: one connection, made anew when it is lost."""
+    """A fake `grpc.aio.Channel`: one connection, which is reopened when it is lost."""
 
     network: "Network"
     address: str
@@ -151,12 +152,15 @@ class Channel:
         await self.connect()
 
     async def connect(self) -> bool:
-        """Shake hands with whoever listens now; return whether a connection is up."""
+        """Performs a handshake with the current listener, and returns whether it succeeded."""
         if self._state is _READY and self.server is not None and not self.server.stopped:
             return True
         await asyncio.sleep(2 * DELAY_S)
         self.server = self.network.listening.get(self.address)
-        up = self.server is not None and self.server.shown(self.credentials, self.name) is not None
+        up = (
+            self.server is not None
+            and self.server.presented(self.credentials, self.name) is not None
+        )
         self._state = _READY if up else _FAILED
         self.peer = f"ipv4:127.0.0.1:{next(self.network.numbers)}"
         return up
@@ -171,11 +175,11 @@ class Channel:
         **_: Any,
     ) -> Any:
         def call(requests: Any = None, timeout: float | None = None, metadata: Any = ()) -> Call:
-            made = Call(
+            new_call = Call(
                 self, path, request_serializer, response_deserializer, tuple(metadata), streams
             )
-            made.begin(requests, timeout)
-            return made
+            new_call.begin(requests, timeout)
+            return new_call
 
         return call
 
@@ -184,26 +188,26 @@ class Channel:
 
 
 _OVER: Final = object()
-"""In a queue: nothing more comes."""
+"""Marks the end of a queue."""
 
 
 @dataclass(eq=False, slots=True)
 class Line:
-    """What is on its way in one direction. Timers of one moment have no order; this has."""
+    """The messages in transit in one direction, in order: simultaneous timers have no order."""
 
-    under_way: "deque[Callable[[], Any]]" = field(default_factory=deque)
+    in_transit: "deque[Callable[[], Any]]" = field(default_factory=deque)
 
     def send(self, arrive: Callable[..., Any], *args: Any, later_s: float = 0.0) -> None:
-        self.under_way.append(partial(arrive, *args))
+        self.in_transit.append(partial(arrive, *args))
         asyncio.get_running_loop().call_later(DELAY_S + later_s, self._arrive)
 
     def _arrive(self) -> None:
-        self.under_way.popleft()()
+        self.in_transit.popleft()()
 
 
 @dataclass(eq=False)
 class Call:
-    """One call, from both sides. The client's is awaited, or read like a stream."""
+    """One call, with both of its sides. The client awaits it, or reads it as a stream."""
 
     channel: Channel
     path: str
@@ -268,11 +272,11 @@ class Call:
     # The server's side.
 
     def _arrive(self) -> None:
-        """Have the server's machine answer, unless the call or the server is gone by now."""
+        """Starts the handler on the server's machine, unless the call or the server is gone."""
         server = self.server
         assert server is not None
         if self.end is not None or server.stopped:
-            self.hang_up("Socket closed")
+            self.disconnect("Socket closed")
             return
         context = copy_context()
         context.run(ON.set, server.machine)
@@ -310,8 +314,8 @@ class Call:
         later_s = self.channel.network.late_s(self.channel.machine)
         self.down.send(self.responses.put_nowait, answer, later_s=later_s)
 
-    def hang_up(self, reason: str) -> None:
-        """End the call, as a connection does that breaks."""
+    def disconnect(self, reason: str) -> None:
+        """Ends the call as a broken connection would."""
         if self.served is not None:
             self.served.cancel()
         if self.server is not None:
@@ -325,7 +329,7 @@ class Call:
         self._finish(grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded")
 
     def _leave(self) -> None:
-        """Have the server hear that nobody waits for its answer."""
+        """Notifies the server that the client no longer waits for the answer."""
         if self.served is not None:
             self.up.send(self.served.cancel)
 
@@ -341,7 +345,7 @@ class Call:
             task.cancel()
 
     def add_done_callback(self, _: Callable[["Call"], None]) -> None:
-        """Do nothing: clients use it to keep a status that gRPC can lose, and none is lost here."""
+        """Does nothing: clients use it to save a status that real gRPC can lose, unlike this."""
 
     def cancel(self) -> bool:
         if self.end is not None:
@@ -371,7 +375,7 @@ class Call:
             raise
         if item is not _OVER:
             return self.deserialize(item) if self.deserialize else item
-        self.responses.put_nowait(_OVER)  # whoever reads on gets the same
+        self.responses.put_nowait(_OVER)  # further reads get the same result
         assert self.end is not None
         code, details, trailing = self.end
         if code is grpc.StatusCode.OK:
@@ -384,7 +388,7 @@ class Call:
 
 @dataclass(eq=False, slots=True)
 class Context:
-    """Stands for a `grpc.aio.ServicerContext`."""
+    """A fake `grpc.aio.ServicerContext`."""
 
     call: Call
     end: End = (grpc.StatusCode.OK, "", ())
@@ -408,35 +412,35 @@ class Context:
         raise grpc.aio.AbortError("Locally aborted.")
 
 
-async def _hang_up(calls: Iterable[Call]) -> None:
-    """End calls, and wait until nothing works on them any more."""
+async def _disconnect(calls: Iterable[Call]) -> None:
+    """Ends calls, and waits until their handlers have finished."""
     served = [call.served for call in calls if call.served]
     for call in list(calls):
-        call.hang_up("Socket closed")
+        call.disconnect("Socket closed")
     if served:
         await asyncio.wait(served)
 
 
 @dataclass(slots=True)
 class Network:
-    """Who listens where."""
+    """The servers by address, and the delays between machines."""
 
     listening: dict[str, Server] = field(default_factory=dict)
     servers: set[Server] = field(default_factory=set)
-    """All that run: one whose port another has taken over goes on answering."""
+    """All running servers: one whose port was taken over by another still answers its calls."""
     round_trip_s: float = 0.0
-    """Between any two nodes, besides `DELAY_S`. Clients stand beside the node that they call."""
+    """The round trip between any two nodes, on top of `DELAY_S`. Clients have no such delay."""
     peer_delays_s: dict[Machine, float] = field(default_factory=dict)
-    """How much longer still the messages of other nodes take to reach a machine."""
+    """An additional delay for the messages that a machine receives from other nodes."""
     numbers: Iterator[int] = field(default_factory=lambda: itertools.count(40_000))
 
     def late_s(self, to: Machine | None) -> float:
-        """Return how much longer a node's message takes to a machine; None stands for a client."""
+        """Returns the extra delay of a node's message to a machine; None means a client."""
         return 0.0 if to is None else self.round_trip_s / 2 + self.peer_delays_s.get(to, 0.0)
 
     def stop_listening(self, server: Server) -> None:
         server.stopped = True
-        for address in [each for each, found in self.listening.items() if found is server]:
+        for address in [each for each, listener in self.listening.items() if listener is server]:
             del self.listening[address]
 
     def forget(self, server: Server) -> None:
@@ -444,7 +448,7 @@ class Network:
         self.servers.discard(server)
 
     async def cut_off(self, machine: Machine) -> None:
-        """End all that a machine that is gone had to do with others, as their kernels notice."""
+        """Ends all calls to and from a machine that is gone, as its peers' kernels would."""
         calls = list[Call]()
         for server in list(self.servers):
             if server.machine is machine:
@@ -452,10 +456,10 @@ class Network:
             calls += [
                 each for each in server.calls if machine in (server.machine, each.channel.machine)
             ]
-        await _hang_up(calls)
+        await _disconnect(calls)
 
     def probe(self, address: str, expected: Any, own: Any) -> Handshake:
-        """Stand in for `diagnosis.look`."""
+        """Replaces `diagnosis.probe`."""
         server = self.listening.get(address)
         if server is None or server.credentials is None:
             return Handshake(answered=server is not None)
@@ -476,7 +480,7 @@ async def _for_ever(_: object) -> None:
 
 @contextmanager
 def virtual_network() -> Iterator[Network]:
-    """Have gRPC's channels and servers be those of a new network."""
+    """Replaces gRPC's channels and servers with those of a new virtual network."""
     network = Network()
 
     def insecure(target: str, options: Any = ()) -> Channel:
@@ -496,7 +500,7 @@ def virtual_network() -> Iterator[Network]:
         (grpc, "ssl_channel_credentials", _channel_credentials),
         (grpc, "ssl_server_credentials", _server_credentials),
         (diagnosis, "probe", network.probe),
-        # They look at the sockets that this process has open.
+        # These inspect the real sockets of this process.
         (ports, "listening_sockets", lambda _: []),
         (connections.ConnectionWatch, "run", _for_ever),
     ]

@@ -1,8 +1,8 @@
-"""An event loop in virtual time: nobody waits, and the clock jumps to the next timer.
+"""An event loop in virtual time: instead of waiting, the clock jumps to the next timer.
 
-Everything runs in one thread, and takes as long as it computes, however many weeks pass. What a
-task does belongs to the machine that it was started on (`ON`): each has a clock of its own, and may
-stand still.
+Everything runs in one thread and takes only its computing time, however many weeks pass. Each task
+belongs to the machine on which it was started (`ON`). Each machine has its own clock and can be
+frozen.
 """
 
 import asyncio
@@ -18,18 +18,18 @@ from unittest.mock import patch
 
 REAL_MONOTONIC: Final = time.monotonic
 BEGIN_S: Final = 1_750_000_000
-"""What right clocks show when a loop is new, in seconds since 1970."""
+"""The correct time when a loop starts, in seconds since 1970."""
 
 Result = TypeVar("Result")
 
 
 @dataclass(eq=False, slots=True)
 class Machine:
-    """A computer, as far as time goes by on it.
+    """A simulated computer with its own clock.
 
     Attributes:
-        ahead_s: By how much its clock is ahead of the right time.
-        parked: What waits to run there; None while the machine runs.
+        ahead_s: How far its clock is ahead of the correct time.
+        parked: The callbacks that wait while it is frozen; None while it runs.
     """
 
     name: str
@@ -38,11 +38,11 @@ class Machine:
 
 
 ON: ContextVar[Machine | None] = ContextVar("ON", default=None)
-"""Where the present task runs; None for what has a right clock and never stands still."""
+"""The machine of the current task; None for code that has a correct clock and is never frozen."""
 
 
 class _Ready(deque[asyncio.Handle]):
-    """What the loop runs next, without what a machine that stands still would do."""
+    """The loop's ready queue, which parks the callbacks of frozen machines."""
 
     def append(self, handle: asyncio.Handle) -> None:
         machine = handle._context.get(ON)  # type: ignore[attr-defined]
@@ -54,7 +54,7 @@ class _Ready(deque[asyncio.Handle]):
 
 @dataclass(slots=True)
 class _NoFiles:
-    """Stands for the selector of a loop: no file is ever ready, and waiting moves the clock."""
+    """A fake selector: no file is ever ready, and waiting advances the clock."""
 
     loop: "VirtualLoop"
 
@@ -66,14 +66,14 @@ class _NoFiles:
 
 
 class VirtualLoop(asyncio.BaseEventLoop):
-    """Runs what is due, and threads' work in between; then goes to the next timer at once."""
+    """A loop that runs due callbacks and executor work, then jumps to the next timer."""
 
     def __init__(self) -> None:
         super().__init__()
         self.now_s = 0.0
         self._selector = _NoFiles(self)
         self._ready = _Ready()
-        # After months a float holds no nanoseconds, and a timer that is due would never be.
+        # After months a float cannot resolve nanoseconds, and a due timer would never fire.
         self._clock_resolution = 1e-6
 
     def time(self) -> float:
@@ -84,7 +84,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
     def run_in_executor(  # type: ignore[override]
         self, executor: Executor | None, func: Callable[..., Result], *args: Any
     ) -> "asyncio.Future[Result]":
-        """Run work here, in its turn: what is given to one thread stays in order."""
+        """Runs the work as a callback of this loop, which keeps each executor's work in order."""
         future: asyncio.Future[Result] = self.create_future()
 
         def run() -> None:
@@ -92,7 +92,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
                 return
             try:
                 result = func(*args)
-            except BaseException as error:  # noqa: BLE001 - it belongs to whoever waits
+            except BaseException as error:  # noqa: BLE001 - it is passed to the caller
                 future.set_exception(error)
             else:
                 future.set_result(result)
@@ -101,17 +101,17 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return future
 
     def end_all(self) -> None:
-        """Cancel what still runs, and let it end."""
+        """Cancels all remaining tasks and waits for them."""
         while tasks := asyncio.all_tasks(self):
             for task in tasks:
                 task.cancel()
             self.run_until_complete(asyncio.wait(tasks))
 
     def _process_events(self, events: list[Any]) -> None:
-        """There are none."""
+        """Does nothing: there are no I/O events."""
 
     def stand_still(self, machine: Machine) -> None:
-        """Have nothing run on a machine, as if its process had been stopped."""
+        """Freezes a machine, as if its process had been stopped."""
         machine.parked = []
         waiting = list(self._ready)
         self._ready.clear()
@@ -119,7 +119,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
             self._ready.append(handle)
 
     def go_on(self, machine: Machine) -> None:
-        """Let a machine that stood still run again."""
+        """Resumes a frozen machine."""
         waiting, machine.parked = machine.parked or [], None
         for handle in waiting:
             self._ready.append(handle)
@@ -127,7 +127,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
 @dataclass(slots=True)
 class Clocks:
-    """What the functions of `time` return on each machine, by a loop's time."""
+    """Replacements for the functions of `time`, using the loop's time and the current machine."""
 
     loop: VirtualLoop
 
@@ -151,13 +151,13 @@ class Clocks:
 
 @contextmanager
 def virtual_time() -> Iterator[VirtualLoop]:
-    """Have asyncio and the clocks of this process go by a new loop, which is closed in the end."""
+    """Makes asyncio and this process's clocks use a new virtual loop, and closes it at the end."""
     loop = VirtualLoop()
     clocks = Clocks(loop)
     with ExitStack() as stack:
         for name in ("time_ns", "time", "monotonic", "monotonic_ns", "clock_gettime_ns"):
             stack.enter_context(patch.object(time, name, getattr(clocks, name)))
-        # How long this machine computes must not decide anything.
+        # The real CPU time must not influence anything.
         stack.enter_context(patch.object(time, "thread_time", lambda: 0.0))
         try:
             yield loop

@@ -1,4 +1,4 @@
-"""Random sequences of what people do to a consortium, and the shortest one that fails."""
+"""Draws random sequences of operations on a consortium, and shrinks those that fail."""
 
 import math
 import traceback
@@ -10,11 +10,11 @@ from random import Random
 from typing import Final, Protocol
 
 LENGTH: Final = 30
-"""Steps that a walk carries out; those that cannot be done at their turn do not count."""
+"""The number of steps in a walk; steps that are impossible at their turn do not count."""
 
 
 class Kind(StrEnum):
-    """What may happen in one step."""
+    """The kinds of step."""
 
     JOIN = "join"
     REMOVE = "remove"
@@ -22,17 +22,17 @@ class Kind(StrEnum):
     ROTATE = "rotate"
     """New keys or certificates for a node or a person."""
     VOTE = "vote"
-    """Another limit or rule."""
+    """A change of a limit or rule."""
     KILL = "kill"
     START = "start"
     RESTORE = "restore"
-    """A node begins again from its backup."""
+    """A node is restored from a backup."""
     RECOVER = "recover"
-    """So many nodes are lost for good that the members begin a new epoch."""
+    """So many nodes are lost permanently that the members begin a new epoch."""
     PAUSE = "pause"
-    """Nothing happens for a long time, or one node stands still."""
+    """Nothing happens for a long time, or one node freezes."""
     CLOCK = "clock"
-    """A machine's clock is set wrong, or right."""
+    """A machine's clock is set wrong, or corrected."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,9 +40,9 @@ class Step:
     """One operation.
 
     Attributes:
-        kind: What is done.
-        which: Picks among those it can be done to now, modulo their number.
-        amount: Picks how much or how long, in the same way.
+        kind: The kind of operation.
+        which: Selects the target among the current candidates, modulo their number.
+        amount: Selects a variant, size or duration, also by modulo.
     """
 
     kind: Kind
@@ -51,14 +51,14 @@ class Step:
 
 
 class World(Protocol):
-    """A consortium that steps are carried out on."""
+    """A consortium on which steps are executed."""
 
     def do(self, step: Step) -> str:
-        """Carry out a step; return the command it stands for, empty when it cannot be done now."""
+        """Executes a step and returns its commands, or "" if it is not possible now."""
         ...
 
     def check(self) -> None:
-        """Raise AssertionError unless everything is as its users expect after any step.
+        """Raises AssertionError unless everything works as users expect after any step.
 
         A new client reads and writes through every node that is up, old proofs verify, heads
         agree, and everything is certified.
@@ -71,27 +71,27 @@ NewWorld = Callable[[], AbstractContextManager[World]]
 
 @dataclass(frozen=True, slots=True)
 class Walked:
-    """What came of a walk: its steps, their commands, and why the last step failed."""
+    """The result of a walk: its steps, their commands, and why the last step failed, if it did."""
 
     steps: tuple[Step, ...]
     commands: tuple[str, ...]
     failure: str | None
 
     def __str__(self) -> str:
-        """Return what a person types to see the walk fail, and how it does."""
+        """Returns the commands that reproduce the walk, followed by its failure."""
         return "\n".join(["", *self.commands, "", self.failure or "Nothing fails."])
 
 
 def tally(steps: Iterable[Step]) -> str:
-    """Return how many steps of each kind there are."""
+    """Returns the number of steps of each kind, as text."""
     kinds = [step.kind for step in steps]
     return ", ".join(f"{kinds.count(kind)} {kind}" for kind in Kind)
 
 
 def draw(seed: int) -> Iterator[Step]:
-    """Yield the steps of a seed, without end."""
+    """Yields the endless sequence of steps for a seed."""
     random = Random(seed)
-    # A recovery replaces all nodes, and with them most of what earlier steps have led to.
+    # Recoveries are rare: one replaces all nodes, and so undoes most effects of earlier steps.
     weights = [1 if kind is Kind.RECOVER else 3 for kind in Kind]
     while True:
         (kind,) = random.choices(list(Kind), weights)
@@ -99,7 +99,7 @@ def draw(seed: int) -> Iterator[Step]:
 
 
 def walk(new_world: NewWorld, steps: Iterable[Step], length: int = LENGTH) -> Walked:
-    """Carry out steps on a new world, with a check after each, until one fails or enough are."""
+    """Executes steps on a new world, checking after each, until one fails or `length` are done."""
     taken, commands, failure = list[Step](), list[str](), None
     with new_world() as world:
         try:
@@ -120,7 +120,7 @@ def walk(new_world: NewWorld, steps: Iterable[Step], length: int = LENGTH) -> Wa
 
 
 def shortest(new_world: NewWorld, failed: Walked, tries: float = math.inf) -> Walked:
-    """Return the shortest walk that still fails, by leaving out steps in so many further walks."""
+    """Shrinks a failing walk by leaving out steps, in at most `tries` further walks."""
     size = len(failed.steps) // 2 if failed.failure else 0
     while size:
         first = 0

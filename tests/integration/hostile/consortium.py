@@ -1,7 +1,7 @@
 """A consortium of honest nodes and one hostile member, in this process.
 
-The honest are real nodes: real ports, real LevelDB, one event loop in a thread of its own. The
-hostile member runs no node; its keys are the test's (`hostile_member`).
+The honest nodes are real: real ports, real LevelDB, and one event loop in a separate thread. The
+hostile member runs no node; the test uses its keys (`hostile_member`).
 """
 
 import asyncio
@@ -35,7 +35,7 @@ HOSTILE = "h"
 PATIENCE_S = 90
 SIGN_AGAIN_S = 0.2
 NEVER = 1_000_000_000
-"""Ticks that no test lives to see."""
+"""More ticks than any test lasts."""
 
 
 def node_id_of(member: str) -> NodeId:
@@ -72,7 +72,7 @@ class Honest:
 
     @property
     def leader(self) -> NodeId | None:
-        """Whom it follows."""
+        """The leader that it follows."""
         return self.node.parts.replica.core.leader
 
     @property
@@ -86,21 +86,21 @@ class Honest:
 
     @property
     def accused(self) -> set[str]:
-        """Whom this node's evidence names."""
-        found = self.node.parts.heads.keeper.suspicions.evidence.values()
-        return {evidence.witness for evidence in found}
+        """The witnesses that this node has evidence against."""
+        all_evidence = self.node.parts.heads.keeper.suspicions.evidence.values()
+        return {evidence.witness for evidence in all_evidence}
 
     @property
     def suspects(self) -> list[str]:
-        """Who signed another history than this node's, and is not convicted."""
+        """The witnesses that signed a different history than this node's, and are not convicted."""
         return list(self.node.parts.heads.keeper.suspicions.suspect_names)
 
     def head(self, size: int) -> Checkpoint:
-        """The head of a size that it executed."""
+        """Returns its head at a size that it has executed."""
         return self.node.parts.heads.keeper.own.head(size)
 
     def outcomes(self, height: int) -> list[str]:
-        """What became of the transactions of a block: COMMITTED, or the code of the error."""
+        """Returns the outcome of each transaction of a block: COMMITTED, or the error code."""
         block = self.node.resources.stores.chain.block(height)
         codes = {refusal.index: refusal.code for refusal in block.refusals}
         receipts = map(Receipt.decode, block.receipts)
@@ -108,9 +108,9 @@ class Honest:
 
 
 class Consortium:
-    """Starts the honest nodes when entered, stops them when left.
+    """Starts the honest nodes on entry and stops them on exit.
 
-    With `elections` off none of them ever campaigns: who leads is whoever says so.
+    With `elections` off none of them ever campaigns, so the test decides who leads.
     """
 
     def __init__(self, folder: Path, *, elections: bool) -> None:
@@ -149,7 +149,7 @@ class Consortium:
         return Honest(name, folder)
 
     def record(self, name: str) -> Any:
-        """A member's node as genesis has it."""
+        """Returns a member's node as recorded in genesis."""
         member = self.genesis.consortium.member(MemberName(name))
         assert member is not None
         return member.nodes[0]
@@ -172,24 +172,24 @@ class Consortium:
             self.loop.close()
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """What comes of a coroutine in the nodes' loop."""
+        """Runs a coroutine in the nodes' loop and returns its result."""
         return asyncio.run_coroutine_threadsafe(work, self.loop).result(PATIENCE_S)
 
-    def until(self, holds: Callable[[], bool], what: str) -> None:
-        """Wait until the nodes are as wanted."""
+    def until(self, condition: Callable[[], bool], description: str) -> None:
+        """Waits until a condition is true."""
 
         async def waiting() -> None:
             async with asyncio.timeout(PATIENCE_S - 5):
-                while not holds():  # noqa: ASYNC110 - what is waited for sets no event
+                while not condition():  # noqa: ASYNC110 - the condition sets no event
                     await asyncio.sleep(0.02)
 
         try:
             self.run(waiting())
         except TimeoutError:
-            raise AssertionError(f"never: {what}") from None
+            raise AssertionError(f"never: {description}") from None
 
     def as_client(self, work: Callable[[Ledger], Awaitable[T]], member: str = "a") -> T:
-        """What a member's admin gets done at the honest nodes."""
+        """Runs `work` with a client of the honest nodes, as a member's admin."""
         admin = self.admins[member]
         trusted = Profile.of_genesis(self.genesis)
         hostile = node_id_of(HOSTILE)
@@ -205,7 +205,7 @@ class Consortium:
         return self.run(working())
 
     def check_no_conflict(self) -> None:
-        """No two certified heads are of two histories: each holder has the smaller in its own."""
+        """Checks that no certified heads conflict: each node's history has the smaller heads."""
         holders = [each for each in self.honest.values() if each.certificate]
         for one in holders:
             for other in holders:
@@ -216,9 +216,9 @@ class Consortium:
                     assert other.head(head.size) == head, "two certified heads conflict"
 
     def witnesses_of(self, member: str) -> Sequence[str]:
-        """The witnesses that an honest node counts now, by name."""
-        found = self.honest[member].node.parts.heads.keeper.gathering.witnesses
-        return [witness.name for witness in found.witnesses]
+        """Returns the names of the witnesses that an honest node currently counts."""
+        current = self.honest[member].node.parts.heads.keeper.gathering.witnesses
+        return [witness.name for witness in current.witnesses]
 
 
 async def _ended(running: asyncio.Task[None]) -> None:

@@ -1,5 +1,6 @@
-"""A member that lies: it speaks PeerService with its own keys, as leader or as witness, and obeys
-no rule. What it sends goes to one honest node at a time, so it can tell each another story.
+"""A lying member: it speaks PeerService with its own keys, as leader or witness, obeying no rule.
+
+It sends to one honest node at a time, so each can get different messages.
 """
 
 import queue
@@ -44,7 +45,7 @@ Block = tuple[EntryKind, bytes]
 
 
 class HostileMember:
-    """Streams to the honest nodes, opened as they are needed."""
+    """The hostile member's streams to the honest nodes, opened on demand."""
 
     def __init__(self, consortium: Consortium) -> None:
         self._consortium = consortium
@@ -60,15 +61,15 @@ class HostileMember:
             stream.close()
 
     def log(self, *blocks: Block, start: bytes | None = None, term: Term = TERM) -> list[Entry]:
-        """Entries from index 1 on; on another chain's genesis when that is given."""
-        previous, made = start or self._consortium.genesis.chain_id, list[Entry]()
+        """Returns entries from index 1 on, based on another chain's genesis if `start` is given."""
+        previous, entries = start or self._consortium.genesis.chain_id, list[Entry]()
         for number, (kind, payload) in enumerate(blocks, start=1):
-            made.append(make_entry(previous, Index(number), term, kind, payload))
-            previous = made[-1].hash
-        return made
+            entries.append(make_entry(previous, Index(number), term, kind, payload))
+            previous = entries[-1].hash
+        return entries
 
     def lead(self, to: str, entries: Sequence[Entry], start: bytes | None = None) -> None:
-        """As the leader that all voted for, let a node append entries from index 1 on."""
+        """Sends a node entries from index 1 on, as a leader that all members voted for."""
         ends = self._node_id, node_id_of(to)
         self._stream(to).put(_batch(Heartbeat(*ends, TERM, Index(0), 0, self._votes())))
         first = start or self._consortium.genesis.chain_id
@@ -86,12 +87,12 @@ class HostileMember:
         return replace(unsigned, signatures=tuple(signatures))
 
     def sign(self, head: Checkpoint, key: MessageSigner | None = None) -> SignedHead:
-        """Sign a head, whatever it signed before, with its first key or another one."""
+        """Signs a head, regardless of earlier signatures, with its first key or the given one."""
         key = key or self._consortium.keys[HOSTILE].witness
         return SignedHead(head, cosign(key, self.name, head, int(time.time())))
 
     def cosign(self, to: str, *heads: SignedHead) -> None:
-        """Send what it signed to one node."""
+        """Sends signed heads to one node."""
         batch = CosignatureBatch(cosignatures=[encode_head(head) for head in heads])
         self._stream(to).put(ExchangeRequest(cosignatures=batch))
 
@@ -99,23 +100,23 @@ class HostileMember:
         if to not in self._streams:
             keys = self._consortium.keys
             record = self._consortium.record(to)
-            way = channel(
+            peer_channel = channel(
                 record.peer_address, record.certificates[-1].der, keys[HOSTILE].transports[0]
             )
             chain_id = self._consortium.genesis.chain_id
             hello = PeerHello(node_id=self._node_id, chain_id=chain_id, protocol_version=1)
-            self._streams[to] = _Stream(way, hello)
+            self._streams[to] = _Stream(peer_channel, hello)
         return self._streams[to]
 
 
 class _Stream:
     """A stream to one node, with a thread that waits for its end."""
 
-    def __init__(self, way: grpc.Channel, hello: PeerHello) -> None:
-        self._way = way
+    def __init__(self, peer_channel: grpc.Channel, hello: PeerHello) -> None:
+        self._channel = peer_channel
         self._waiting: queue.Queue[ExchangeRequest | None] = queue.Queue()
         self._waiting.put(ExchangeRequest(hello=hello))
-        self._answers = PeerServiceStub(way).Exchange(self._requests())
+        self._answers = PeerServiceStub(peer_channel).Exchange(self._requests())
         self._thread = threading.Thread(target=self._drain)
         self._thread.start()
 
@@ -126,7 +127,7 @@ class _Stream:
         self._waiting.put(None)
         self._answers.cancel()
         self._thread.join(10)
-        self._way.close()
+        self._channel.close()
 
     def _requests(self) -> Iterator[ExchangeRequest]:
         while (request := self._waiting.get()) is not None:
@@ -137,7 +138,7 @@ class _Stream:
             for _ in self._answers:
                 pass
         except grpc.RpcError:
-            pass  # closed here, or by a node that found out; the tests look at the nodes
+            pass  # closed here, or by a node that detected the lie; the tests check the nodes
 
 
 def _batch(message: Message) -> ExchangeRequest:
