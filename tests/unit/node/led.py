@@ -94,8 +94,8 @@ class Led:
         block = BlockBody(1, transactions).encode()
         entry = make_entry(GENESIS, Index(1), Term(1), EntryKind.BLOCK, block)
         self.follow(1)
-        place = (Term(1), Index(0), Term(0), GENESIS)
-        self.replica.step(Append(BEFORE, ME, *place, (entry,), Index(0)))
+        position = (Term(1), Index(0), Term(0), GENESIS)
+        self.replica.step(Append(BEFORE, ME, *position, (entry,), Index(0)))
 
     def lead(self) -> None:
         """Be elected in the second term, and know the other node's clock."""

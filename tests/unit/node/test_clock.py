@@ -1,4 +1,4 @@
-"""A node's notion of now is right while most clocks are, and follows no liar and no leap."""
+"""A node's time is right while most clocks are, and follows neither a liar nor a jump."""
 
 import time
 from dataclasses import dataclass, field
@@ -214,11 +214,15 @@ def test_whose_clock_is_wrong_is_said_as_far_as_a_node_can_tell():
     assert clock_warnings(machines[0].clock) == {"c": f"The clock of c is 61 s {by}"}
     assert clock_warnings(machines[2].clock) == {None: f"This machine's clock is 61 s {by}"}
     _, (one, another) = world(0, 61)
-    (said,) = clock_warnings(one.clock).values()
-    assert said.startswith("The clock of b is 61 s ahead of this node's time, which most clocks do")
-    (said,) = clock_warnings(another.clock).values()
-    assert said.startswith("The clock of a is 61 s behind this node's time, which most clocks do")
-    assert "Compare both with a clock outside" in said
+    (warning,) = clock_warnings(one.clock).values()
+    assert warning.startswith(
+        "The clock of b is 61 s ahead of this node's time, which most clocks do"
+    )
+    (warning,) = clock_warnings(another.clock).values()
+    assert warning.startswith(
+        "The clock of a is 61 s behind this node's time, which most clocks do"
+    )
+    assert "Compare both with a clock outside" in warning
     assert clock_warnings(World().add(99)[0].clock) == {}
 
 

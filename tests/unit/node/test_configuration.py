@@ -77,8 +77,8 @@ def test_the_page_on_nodes_shows_every_setting_and_what_it_is_when_left_out(tmp_
     for name, text in (("written.toml", written), ("left-out.toml", left_out)):
         (tmp_path / name).write_text(text)
     assert load(tmp_path / "written.toml") == load(tmp_path / "left-out.toml")
-    shown = set(re.findall(r"^(?:# )?(\[?[a-z_]+)", written, re.MULTILINE))
+    documented = set(re.findall(r"^(?:# )?(\[?[a-z_]+)", written, re.MULTILINE))
     for section, field in Configuration.model_fields.items():
-        assert f"[{section}" in shown
+        assert f"[{section}" in documented
         settings = getattr(field.annotation, "model_fields", {}).keys() - {"root"}
-        assert settings <= shown, section
+        assert settings <= documented, section

@@ -1,4 +1,4 @@
-"""What of gRPC's own records stands in a node's log."""
+"""Which of gRPC's own log records reach a node's log."""
 
 import logging
 
@@ -9,7 +9,7 @@ from twinledger.node.logs import is_news
 
 
 @pytest.mark.parametrize(
-    ("error", "told"),
+    ("error", "logged"),
     [
         (grpc.aio.InternalError("the client left before its answer"), False),
         (grpc.aio.UsageError("a call is misused"), True),
@@ -17,7 +17,7 @@ from twinledger.node.logs import is_news
         (None, True),
     ],
 )
-def test_clients_that_leave_early_fill_no_log(error: Exception | None, told: bool) -> None:
+def test_clients_that_leave_early_fill_no_log(error: Exception | None, logged: bool) -> None:
     raised = (type(error), error, None) if error else None
     record = logging.LogRecord("grpc", logging.ERROR, "", 1, "a call failed", (), raised)
-    assert is_news(record) is told
+    assert is_news(record) is logged

@@ -35,7 +35,7 @@ Handler = TypeVar("Handler", bound=Callable[..., Any])
 
 
 class Audience(Enum):
-    """Who may call a method. An identity must be registered and not revoked."""
+    """The callers that may use a method. An identity must be registered and not revoked."""
 
     IDENTITIES = "every identity"
     PER_CALLER = "every identity, and the handler decides what the caller may see or do"

@@ -97,9 +97,9 @@ class TwinService:
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             rest = _twins(state, request.prefix, request.after_id)
-            found, next_after_id = _page(rest, request, size, Visibility.of(caller, state))
+            page, next_after_id = _page(rest, request, size, Visibility.of(caller, state))
             return pb.ListTwinsResponse(
-                twins=[twin_message(twin) for twin in found],
+                twins=[twin_message(twin) for twin in page],
                 next_after_id=next_after_id,
                 height=state.applied_height or 0,
             )

@@ -1,4 +1,4 @@
-"""A port bears so many calls at once; the next is told when to come back."""
+"""A gate allows a number of concurrent calls, and asks the next one to retry later."""
 
 import pytest
 

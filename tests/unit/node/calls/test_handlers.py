@@ -1,4 +1,4 @@
-"""What an error becomes on the wire, whatever its detail repeats of what a caller sent."""
+"""The path of a call: declarations, reserved memory, and errors on the wire."""
 
 import asyncio
 import threading

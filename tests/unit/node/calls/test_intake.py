@@ -1,4 +1,4 @@
-"""What a port takes in: each party has a part, each caller a share, and nobody pays for another."""
+"""Each party and each caller has its own share of a port, which no other can use up."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable

@@ -1,4 +1,4 @@
-"""How often an identity may call: a bucket of two seconds' worth, filled as the ledger says."""
+"""An identity's rate limit: a bucket for two seconds, refilled at the ledger's rate."""
 
 from dataclasses import dataclass
 

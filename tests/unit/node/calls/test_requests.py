@@ -1,4 +1,4 @@
-"""No request that a method takes costs its node more than a bounded number of parts to parse."""
+"""No request makes a node parse more than a bounded number of parts."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -83,13 +83,13 @@ def overfull(kind: Descriptor, size: int) -> Iterator[bytes]:
 
 def parts(message: Message) -> int:
     """What the parser made of a message: fields and elements, at any depth."""
-    found = 0
+    count = 0
     for field, value in message.ListFields():
         many = value if field.is_repeated else [value]
-        found += len(many)
+        count += len(many)
         if field.message_type is not None:
-            found += sum(parts(each) for each in many)
-    return found
+            count += sum(parts(each) for each in many)
+    return count
 
 
 @pytest.mark.parametrize("method", METHODS.values(), ids=METHODS)

@@ -1,4 +1,4 @@
-"""Whoever has had its share of a node's time waits for more, and nobody else does."""
+"""A peer that has used its share of CPU time is delayed, and no other peer is."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Whoever floods a port is kept out by the kernel, and nobody else is."""
+"""The kernel bars the address that floods a port, and no other."""
 
 import socket
 from contextlib import ExitStack

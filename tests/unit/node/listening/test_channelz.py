@@ -1,4 +1,4 @@
-"""Whose certificate a connection was opened with is known without any call."""
+"""The certificate of a connection can be looked up without any call."""
 
 import asyncio
 import ssl
@@ -15,7 +15,7 @@ from twinledger.node.listening.ports import Tls, listen, new_server
 
 async def dial(number: int, own: Credential, folder: Path) -> tuple[str, asyncio.StreamWriter]:
     """Connect without a call; return this end as gRPC writes it."""
-    file = folder / "shown.pem"
+    file = folder / "presented.pem"
     file.write_bytes(own.key + to_pem(own.certificate))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -35,9 +35,9 @@ async def test_each_connection_is_known_by_the_certificate_that_it_was_opened_wi
     await server.start()
     dialled = [await dial(number, each, tmp_path) for each in clients]
     names = [name for name, _ in dialled]
-    shown = {name: each.certificate for name, each in zip(names, clients, strict=True)}
+    presented = {name: each.certificate for name, each in zip(names, clients, strict=True)}
     # gRPC ends its part of a handshake, and of a connection, in threads of its own.
-    await until(lambda: certificates_of({*names, "ipv4:127.0.0.1:1"}) == shown)
+    await until(lambda: certificates_of({*names, "ipv4:127.0.0.1:1"}) == presented)
     assert certificates_of({names[1]}).keys() == {names[1]}
     for _, writer in dialled:
         writer.transport.abort()

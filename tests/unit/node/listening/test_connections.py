@@ -1,4 +1,4 @@
-"""Who is hung up on when a port is nearly full or flooded, and how connections are found."""
+"""The connections that are closed when a port is nearly full or flooded, and their lookup."""
 
 import asyncio
 import errno
@@ -114,14 +114,14 @@ def listener(request: pytest.FixtureRequest) -> Iterator[socket.socket]:
 def test_open_connections_are_found_in_the_order_they_came_and_can_be_ended(listener):
     host, number, *_ = listener.getsockname()
     port = Port.at("clients", f"[{host}]:{number}", most=80, address_percent=50)
-    found = OpenConnections([port])
-    assert found.look() == []
+    lookup = OpenConnections([port])
+    assert lookup.look() == []
     ends = []
     for _ in range(3):
         client = socket.create_connection(("::1" if host == "::" else host, number), 20)
         ends.append((client, listener.accept()[0]))
-        assert len(found.look()) == len(ends)
-    first, *_ = found.look()
+        assert len(lookup.look()) == len(ends)
+    first, *_ = lookup.look()
     assert first.file == ends[0][1].fileno()
     first.end()
     with pytest.raises(ConnectionResetError):
@@ -129,7 +129,7 @@ def test_open_connections_are_found_in_the_order_they_came_and_can_be_ended(list
     for client, accepted in ends:
         client.close()
         accepted.close()
-    assert found.look() == []
+    assert lookup.look() == []
 
 
 def test_a_number_that_is_another_file_by_now_is_left_alone():

@@ -1,4 +1,4 @@
-"""A port changes its credentials while it is in use, and bears any number of strangers."""
+"""A port changes its credentials while in use, and survives any number of unknown callers."""
 
 import asyncio
 import os
@@ -235,13 +235,13 @@ def test_a_previous_server_that_still_listens_is_replaced_at_the_next_try(monkey
 
 
 def test_a_node_that_stops_while_a_port_looks_for_its_sockets_leaves_none_open(monkeypatch):
-    looks, may_go_on, found = threading.Event(), threading.Event(), list[socket.socket]()
+    looks, may_go_on, sockets = threading.Event(), threading.Event(), list[socket.socket]()
 
     def look(port: Port) -> list[socket.socket]:
         looks.set()
         may_go_on.wait()
-        found.extend(listening_sockets(port))
-        return found
+        sockets.extend(listening_sockets(port))
+        return sockets
 
     async def run() -> None:
         async with listening() as port:
@@ -254,7 +254,7 @@ def test_a_node_that_stops_while_a_port_looks_for_its_sockets_leaves_none_open(m
                 await changing
 
     asyncio.run(run())
-    assert [each.fileno() for each in found] == [-1]
+    assert [each.fileno() for each in sockets] == [-1]
 
 
 def test_a_port_closes_although_it_was_cancelled_while_it_stopped_an_old_server(monkeypatch):

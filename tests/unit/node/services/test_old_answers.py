@@ -1,4 +1,4 @@
-"""What a node proves is as new as what it has executed, or the answer says that it is not."""
+"""A proof is of the newest executed state, or the answer says that it is not."""
 
 import asyncio
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""What becomes of a call's transactions is read once for each block, and handed out in pieces."""
+"""The outcomes of a call's transactions are read once for each block, and returned in pieces."""
 
 import asyncio
 from collections.abc import Sequence
@@ -75,9 +75,11 @@ def test_the_receipts_of_a_block_are_read_once_for_all_its_transactions(
         return block_outcomes(reader, height)
 
     monkeypatch.setattr(ChainReader, "outcomes", counted)
-    places = [Location(1, number) for number in (*range(19, -1, -1), 3)]
-    outcomes = settled(chain.stores.chain, places)
+    locations = [Location(1, number) for number in (*range(19, -1, -1), 3)]
+    outcomes = settled(chain.stores.chain, locations)
     chain.close()
     assert read == [1]
-    assert [outcome.index for outcome in outcomes] == [place.transaction_index for place in places]
+    assert [outcome.index for outcome in outcomes] == [
+        location.transaction_index for location in locations
+    ]
     assert [outcome.receipt.events[0].subject for outcome in outcomes[:2]] == ["t19", "t18"]

@@ -1,4 +1,4 @@
-"""What a node proves to whom: to a device no more than it may read, whatever it asks."""
+"""A node proves to a caller no more than that caller may read, whatever it requests."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -211,13 +211,13 @@ def test_parts_leave_out_what_is_hidden_as_what_is_not_there(ledger: Ledger):
     ],
 )
 def test_a_hidden_twin_is_refused_as_one_that_was_never_there(ledger: Ledger, question: Any):
-    said = []
+    refusals = []
     for twin in ("vault-1", "never-1"):
         with pytest.raises(LedgerError) as caught:
             ledger.ask(DEVICE, question(twin))
-        said.append((caught.value.code, caught.value.detail.replace(twin, "it")))
-    assert said[0] == said[1]
-    assert said[0][0] is Code.TWIN_NOT_FOUND
+        refusals.append((caught.value.code, caught.value.detail.replace(twin, "it")))
+    assert refusals[0] == refusals[1]
+    assert refusals[0][0] is Code.TWIN_NOT_FOUND
 
 
 def test_that_a_twin_is_not_there_is_proven_to_who_sees_every_twin_alone(ledger: Ledger):
@@ -249,7 +249,7 @@ def test_a_value_that_is_not_shown_to_a_device_is_refused(ledger: Ledger, key: b
 
 def ends(ledger: Ledger, questions: Sequence[Question]) -> list[End | None]:
     """How the proof of each absence ends; None for one that is refused."""
-    found: list[End | None] = []
+    results: list[End | None] = []
     for question in questions:
         claim: Any = ledger.ask(AUDITOR, question)
         (proof,) = [each.proof for each in getattr(claim, "values", [claim])]
@@ -257,11 +257,11 @@ def ends(ledger: Ledger, questions: Sequence[Question]) -> list[End | None]:
         if end is End.OTHER_LEAF:
             with refused(Code.ACCESS_DENIED, "something else"):
                 ledger.ask(DEVICE, question)
-            found.append(None)
+            results.append(None)
         else:
             assert ledger.ask(DEVICE, question) == claim
-            found.append(end)
-    return found
+            results.append(end)
+    return results
 
 
 def test_an_absence_is_proven_to_a_device_only_where_no_neighbour_shows(ledger: Ledger):
@@ -269,9 +269,9 @@ def test_an_absence_is_proven_to_a_device_only_where_no_neighbour_shows(ledger: 
     names = [f"identity/maker/none-{number}".encode() for number in numbers]
     inside = [ask.twin_property("pump-7", f"reported/flow/{number}") for number in numbers]
     for questions in ([ask.state([name]) for name in names], inside):
-        found = ends(ledger, questions)
-        assert None in found
-        assert set(found) != {None}
+        results = ends(ledger, questions)
+        assert None in results
+        assert set(results) != {None}
 
 
 def test_one_neighbour_among_many_values_is_refused(ledger: Ledger):
@@ -310,8 +310,8 @@ def test_a_claim_comes_with_the_newest_head_that_it_is_made_under(ledger: Ledger
     message.with_head = True
     answer = ledger.answer(AUDITOR, message)
     head = light_client.follow(answer.bundle, ledger.genesis.chain_id, None)
-    claim, told = light_client.check_bare_claim(answer.claim, head)
-    assert (claim.kind, told.header.height) == ("twin", head.size - 1)
+    claim, proven = light_client.check_bare_claim(answer.claim, head)
+    assert (claim.kind, proven.header.height) == ("twin", head.size - 1)
     # From there on, too.
     message.trusted_size = head.size
     answer = ledger.answer(AUDITOR, message)
@@ -329,7 +329,7 @@ def test_a_refused_claim_leaves_the_head_alone(ledger: Ledger, question: Questio
     assert not answer.claim
 
 
-def shown(claim: Any) -> dict[int, int]:
+def disclosed(claim: Any) -> dict[int, int]:
     """By height: how many transactions each block of a claim shows."""
     return {
         BlockHeader.decode(each.block.header).height: len(each.transactions)
@@ -338,16 +338,16 @@ def shown(claim: Any) -> dict[int, int]:
 
 
 def test_updates_leave_out_the_transactions_that_are_hidden(ledger: Ledger):
-    assert set(shown(ledger.ask(DEVICE, ask.updates("pump-7"))).items()) >= {
+    assert set(disclosed(ledger.ask(DEVICE, ask.updates("pump-7"))).items()) >= {
         (HEIGHTS["mixed"], 0),
         (HEIGHTS["own"], 1),
     }
-    assert shown(ledger.ask(DEVICE, ask.updates("open-1")))[HEIGHTS["open"]] == 1
-    assert set(shown(ledger.ask(AUDITOR, ask.updates("pump-7"))).values()) == {1}
+    assert disclosed(ledger.ask(DEVICE, ask.updates("open-1")))[HEIGHTS["open"]] == 1
+    assert set(disclosed(ledger.ask(AUDITOR, ask.updates("pump-7"))).values()) == {1}
 
 
 @pytest.mark.parametrize(
-    ("who", "place", "count"),
+    ("who", "block", "count"),
     [
         (DEVICE, "mixed", 0),
         (DEVICE, "rules", 1),  # each of these rules means it
@@ -360,10 +360,10 @@ def test_updates_leave_out_the_transactions_that_are_hidden(ledger: Ledger):
     ],
 )
 def test_a_block_shows_the_transactions_that_one_may_see(
-    ledger: Ledger, who: Signer, place: str, count: int
+    ledger: Ledger, who: Signer, block: str, count: int
 ):
-    claim = ledger.ask(who, ask.block_transactions(HEIGHTS[place], [0, 1]))
-    assert shown(claim) == {HEIGHTS[place]: count}
+    claim = ledger.ask(who, ask.block_transactions(HEIGHTS[block], [0, 1]))
+    assert disclosed(claim) == {HEIGHTS[block]: count}
 
 
 def test_a_whole_block_is_for_those_who_read_everything(ledger: Ledger):

@@ -1,4 +1,4 @@
-"""Only those are woken by a block whose twins it updated."""
+"""A block wakes only the watchers of the twins that it updated."""
 
 import asyncio
 from collections.abc import Sequence

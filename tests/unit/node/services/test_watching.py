@@ -1,4 +1,4 @@
-"""A watcher is sent what it asked for, and a cursor now and then."""
+"""A watcher receives the updates that it asked for, and a cursor now and then."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
@@ -72,7 +72,7 @@ async def test_one_call_watches_a_hundred_twins_at_most(chain: Chain) -> None:
 @looped
 async def test_only_blocks_with_updates_for_the_watcher_are_sent(chain: Chain) -> None:
     node = service(chain)
-    expected = [place.height for place in chain.stores.chain.updates("pump-1", 0, 1000)]
+    expected = [location.height for location in chain.stores.chain.updates("pump-1", 0, 1000)]
     got = list[pb.WatchResponse]()
     stream = messages(node, twin_ids=["pump-1"], after=pb.Cursor(height=0, index=0))
     async for message in stream:
@@ -88,7 +88,7 @@ async def test_a_watch_from_any_cursor_on_leaves_nothing_out_and_repeats_nothing
     chain: Chain,
 ) -> None:
     node = service(chain)
-    every = [place.version for place in chain.stores.chain.updates("pump-1", 0, 1000)]
+    every = [location.version for location in chain.stores.chain.updates("pump-1", 0, 1000)]
     got, after = list[int](), pb.Cursor(height=0, index=0)
     while len(got) < len(every):
         stream = messages(node, twin_ids=["pump-1"], after=after)

@@ -1,4 +1,4 @@
-"""The history tree lies at the paths of c2sp.org/tlog-tiles, and nothing lies anywhere else."""
+"""The history tree is served at the paths of c2sp.org/tlog-tiles, and nothing else is."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -49,8 +49,8 @@ def refused(code: Code) -> Iterator[None]:
     assert raised.value.code is code
 
 
-def client(found: Tiles) -> TlogClient:
-    return TlogClient(lambda path: found.answer(path).content, ORIGIN, LOG.public_key)
+def client(served: Tiles) -> TlogClient:
+    return TlogClient(lambda path: served.answer(path).content, ORIGIN, LOG.public_key)
 
 
 @pytest.mark.parametrize("size", [1, 2, 255, 256, 257, 512, 1000, 65_535, 65_536, 65_537, SIZE])
@@ -58,8 +58,8 @@ def test_a_client_finds_the_root_of_the_checkpoint_in_the_tiles(
     history: MemoryHistory, size: int
 ) -> None:
     log = client(tiles(history, size))
-    found, expected = log.checkpoint()
-    assert found == size
+    served, expected = log.checkpoint()
+    assert served == size
     assert log.root(size) == expected
 
 
@@ -79,13 +79,13 @@ def test_a_tile_is_the_same_whatever_was_certified_when_it_was_asked_for(
 
 
 def test_nothing_is_served_beyond_what_is_certified(history: MemoryHistory) -> None:
-    found = tiles(history, 600)
-    assert len(found.answer("tile/0/002.p/88").content) == 88 * 32
+    served = tiles(history, 600)
+    assert len(served.answer("tile/0/002.p/88").content) == 88 * 32
     for path in ("tile/0/002.p/89", "tile/0/002", "tile/0/003.p/1", "tile/1/000.p/3", "tile/2/000"):
         with refused(Code.TILE_NOT_FOUND):
-            found.answer(path)
+            served.answer(path)
     with refused(Code.TILE_NOT_FOUND):
-        found.answer("tile/entries/002.p/89")
+        served.answer("tile/entries/002.p/89")
 
 
 @pytest.mark.parametrize(
@@ -119,9 +119,9 @@ def test_a_path_that_is_not_exactly_a_tile_s_is_none(history: MemoryHistory, pat
 
 
 def test_before_the_first_certificate_there_is_no_log() -> None:
-    found = Tiles(cast("Any", None), LOG, lambda: None)
+    served = Tiles(cast("Any", None), LOG, lambda: None)
     with refused(Code.NOT_CERTIFIED):
-        found.answer("checkpoint")
+        served.answer("checkpoint")
 
 
 @pytest.mark.parametrize("number", [0, 7, 999, 1000, 67_000, 1_234_067, 999_999_999, 10**15])

@@ -58,12 +58,12 @@ class TlogClient:
 
     def entries(self, size: int) -> list[bytes]:
         """All entries."""
-        content, found = b"".join(self._tiles("entries", size)), list[bytes]()
+        content, entries = b"".join(self._tiles("entries", size)), list[bytes]()
         while content:
             (length,) = struct.unpack(">H", content[:2])
-            found.append(content[2 : 2 + length])
+            entries.append(content[2 : 2 + length])
             content = content[2 + length :]
-        return found
+        return entries
 
     def root(self, size: int) -> bytes:
         """The root over the tiles, each level held against the one below."""
