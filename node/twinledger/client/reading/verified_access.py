@@ -74,7 +74,7 @@ async def _access(
     except LedgerError as error:
         if error.code is not Code.ACCESS_DENIED:
             raise
-        await _check_denial(light, timeout_seconds)
+        await check_denial(light, timeout_seconds)
         return None
     raw_twin, raw_policy, consortium = (values[key] for key in keys)
     if raw_twin is None:
@@ -100,7 +100,7 @@ async def twin_version(
     except LedgerError as error:
         if error.code is not Code.ACCESS_DENIED:
             raise
-        await _check_denial(light, timeout_seconds)
+        await check_denial(light, timeout_seconds)
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id) from None
     raw = values[key]
     if raw is None:
@@ -108,7 +108,7 @@ async def twin_version(
     return Twin.decode(checked, raw).version, height
 
 
-async def _check_denial(light: LightClient, timeout_seconds: float | None) -> None:
+async def check_denial(light: LightClient, timeout_seconds: float | None) -> None:
     """Raises ANSWER_UNPROVEN if the caller may read everything, since the denial is then a lie."""
     name = names.identity(_caller(light.session))
     key = identities.identity_key(name)

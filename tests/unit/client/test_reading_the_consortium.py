@@ -1,0 +1,44 @@
+"""Every identity can read the consortium, even if it may not see that a record is absent."""
+
+from collections.abc import Collection
+from unittest.mock import Mock
+
+import pytest
+
+from tests.unit.client.looped import looped
+from tests.unit.consortium.governed import World
+from twinledger.client import Code, Identity, IdentityRecord, LedgerError, Role
+from twinledger.client.reading.verified_reads import VerifiedReads
+from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY
+from twinledger.consortium.members import CONSORTIUM_KEY
+from twinledger.ledger.names import IdentityName
+
+CONSORTIUM = World.of(4).consortium
+
+
+def reads_denying_the_protocol(role: Role) -> VerifiedReads:
+    caller = Identity.generate("a/caller")
+    record = IdentityRecord(IdentityName(caller.name), caller.public_key, role)
+    values = {CONSORTIUM_KEY: CONSORTIUM.encode(), record.key: record.encode()}
+
+    async def state(keys: Collection[bytes], _: float | None) -> tuple[dict[bytes, bytes], int]:
+        if PROTOCOL_KEY in keys:
+            raise LedgerError(Code.ACCESS_DENIED)
+        return {key: values[key] for key in keys}, 5
+
+    session = Mock(identity=caller)
+    return VerifiedReads(session, Mock(session=session, state=state))
+
+
+@looped
+async def test_an_operator_reads_the_consortium_without_a_proof_of_the_protocol() -> None:
+    reads = reads_denying_the_protocol(Role.OPERATOR)
+    state = await reads.consortium(None, allow_uncertified=False)
+    assert (state.consortium, state.protocol, state.height) == (CONSORTIUM, GENESIS_PROTOCOL, 5)
+
+
+@looped
+async def test_an_admin_does_not_accept_that_the_protocol_is_hidden() -> None:
+    with pytest.raises(LedgerError) as raised:
+        await reads_denying_the_protocol(Role.ADMIN).consortium(None, allow_uncertified=False)
+    assert raised.value.code is Code.ANSWER_UNPROVEN
