@@ -1,4 +1,4 @@
-"""Four real nodes: one effect of many submissions, and one head before and after a full stop."""
+"""Four real nodes: repeated submissions take effect once, and heads agree across a full stop."""
 
 import asyncio
 from collections.abc import Iterator
@@ -33,7 +33,7 @@ def all_nodes(tmp_path_factory) -> Iterator[Devnet]:
 
 @pytest.fixture
 def devnet(all_nodes: Devnet) -> Devnet:
-    """All of them up, whatever an earlier test left."""
+    """The devnet with all nodes up, whatever an earlier test left."""
     asyncio.run(all_nodes.up())
     return all_nodes
 
@@ -50,7 +50,7 @@ async def send_a_hundred_times(devnet: Devnet, layout: Layout) -> None:
         leader = await one_leader(layout)
 
         async def send(number: int) -> TransactionReceipt:
-            # Each caller begins at another node and knows the others when that one fails it.
+            # Each caller starts at a different node, and can fail over to the others.
             begin = number % len(layout.nodes)
             addresses = layout.client_addresses[begin:] + layout.client_addresses[:begin]
             async with connect(
@@ -66,7 +66,7 @@ async def send_a_hundred_times(devnet: Devnet, layout: Layout) -> None:
         assert len(receipts) == TIMES
         assert len({(r.transaction_id, r.height, r.index) for r in receipts}) == 1
         await same_head(layout)
-        await ledger.linearize()  # it was others who were told of the update
+        await ledger.linearize()  # the receipts went to other clients
         twin = await ledger.twins.get("counter")
         assert twin.version == 2
         assert [p.value for p in twin.properties] == [1]
@@ -88,7 +88,7 @@ async def stop_and_start_all(devnet: Devnet, layout: Layout) -> None:
     assert await block_hashes(layout, height) == before
     for view in await view_nodes(layout):
         assert view.status is not None
-        # A new leader's no-op comes on top; nothing is ever behind what was there.
+        # A new leader adds its no-op; the height never goes down.
         assert view.status.applied_height >= height
         async with connect(
             view.entry.client_address,
@@ -103,7 +103,7 @@ async def stop_and_start_all(devnet: Devnet, layout: Layout) -> None:
 
 
 async def block_hashes(layout: Layout, height: int) -> list[set[bytes]]:
-    """The header hashes at each height, over all nodes: one each when they agree."""
+    """Returns the set of all nodes' header hashes at each height; it has one if they agree."""
     chains = []
     for address in layout.client_addresses:
         async with connect(
@@ -120,7 +120,7 @@ def channel_to(layout: Layout, number: int) -> grpc.Channel:
 
 
 def called(layout: Layout, number: int, opened: grpc.Channel) -> grpc.Channel:
-    """The channel to a node, with calls made as the first member's admin."""
+    """Returns the channel to a node, with calls made as the first member's admin."""
     node_id = layout.profile.nodes[number].node_id
     return calling_as(layout.identity(), layout.chain_id, node_id, opened)
 

@@ -1,4 +1,4 @@
-"""A node whose whole folder was put back or wiped has no say: the others notice and refuse it."""
+"""A node whose folder was rolled back or wiped is detected and refused by the others."""
 
 import asyncio
 import shutil
@@ -51,7 +51,7 @@ async def lose_the_folder(devnet: Devnet, layout: Layout, loss: str) -> None:
 
 
 async def refused_everywhere(layout: Layout, victim: NodeEntry) -> None:
-    """Wait until both others refuse the victim, and it says so itself and knows no leader.
+    """Waits until both others refuse the victim, and it reports that and knows no leader.
 
     It learns of the refusal when it dials them, which may be later than when they dial it.
     """

@@ -1,4 +1,4 @@
-"""A running node is backed up while it is written to; what comes of it is a sound chain."""
+"""A backup taken while a running node receives writes is a valid chain."""
 
 import json
 import threading
@@ -36,7 +36,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SingleNode]:
 
 @contextmanager
 def written_to(node: SingleNode) -> Iterator[None]:
-    """Block after block, for as long as this is open."""
+    """Writes block after block until the context is left."""
     stop = threading.Event()
 
     def write() -> None:
@@ -54,7 +54,7 @@ def written_to(node: SingleNode) -> Iterator[None]:
 
 
 def reaches(node: SingleNode, height: int) -> None:
-    """Wait until the node knows the height as committed."""
+    """Waits until the node knows that the height is committed."""
     deadline = time.monotonic() + DEADLINE_S
     while node.node.resources.stores.committed < height:
         assert time.monotonic() < deadline
@@ -70,7 +70,7 @@ def backed_up(node: SingleNode, out: Path) -> int:
 
 
 def test_what_was_just_acknowledged_is_in_the_backup(node: SingleNode, tmp_path: Path) -> None:
-    """Nothing is written after it, so the log itself does not say yet that it is committed."""
+    """Nothing is written after it, so the log does not yet record that it is committed."""
     raw = node.transaction(op.update_twin("pump-7", op.changes_of({"flow": 2.0})))
     height = node.submit(raw, DEADLINE_S).receipt.height
     assert backed_up(node, tmp_path / "backup") >= height

@@ -1,4 +1,4 @@
-"""Bad input of every kind earns its own code from the catalogue, and the node goes on."""
+"""Each kind of bad input gets its own error code from the catalogue, and the node keeps running."""
 
 import math
 import os
@@ -192,7 +192,7 @@ def test_garbage_bytes_at_every_rpc_are_malformed(node, service, method):
 
 @pytest.fixture(scope="module")
 def peer(tmp_path_factory) -> Iterator[SingleNode]:
-    """One of three: a node alone has nobody who may call it as a peer."""
+    """One node of three: a single node would have no peer that may call it."""
     with SingleNode(tmp_path_factory.mktemp("peer"), peers=2) as running:
         yield running
 
@@ -260,7 +260,7 @@ def test_a_full_pool_answers_with_a_retry_delay(tmp_path):
         assert code_of(refused.value) == "POOL_FULL"
         delay = detail_of(refused.value, error_details_pb2.RetryInfo).retry_delay
         assert delay.ToMicroseconds() > 0
-        # Submitting again what waits already is no new transaction.
+        # Resubmitting a pending transaction does not count as a new one.
         request = ledger_service_pb2.SubmitRequest(transaction=raws[0], wait_for=waiting)
         assert node.ledger.Submit(request, timeout=60).status.stage == (
             ledger_service_pb2.STAGE_PENDING
@@ -273,7 +273,7 @@ def twin(node: SingleNode) -> twin_service_pb2.Twin:
 
 
 def client_intake(*, requests: int, calls: int) -> Intake:
-    """Let each caller have so much open."""
+    """Returns an intake with these limits for each caller."""
     return Intake(
         TRANSACTIONS,
         bytes_each=requests * TRANSACTIONS,
@@ -313,7 +313,7 @@ def test_who_keeps_many_requests_open_is_told_so_and_others_are_served(tmp_path,
         ended = threading.Event()
 
         def silent() -> Iterator[ledger_service_pb2.SubmitStreamRequest]:
-            """A message may be on its way at any time, as far as the node can tell."""
+            """Stays silent; the node cannot know whether a message is about to arrive."""
             raw = node.transaction(create("x"), signers=[device])
             yield ledger_service_pb2.SubmitStreamRequest(transactions=[raw])
             ended.wait()

@@ -1,7 +1,7 @@
-"""Strangers' clients: one on the generated stubs alone, one in Node.js on the .proto files alone.
+"""Third-party clients: one on the generated stubs alone, one in Node.js on the .proto files alone.
 
-Both follow docs/formats and nothing else of ours; their consortium is brought up by the command an
-operator would type.
+Both follow docs/formats and use nothing else of ours. Their consortium is started with the command
+that an operator would type.
 """
 
 import json
@@ -26,7 +26,7 @@ ADMIN = "utility/admin"
 
 @dataclass(frozen=True)
 class Consortium:
-    """What an operator would tell a stranger: the chain, its nodes, and a key to sign with."""
+    """The details that an operator gives a third party: the chain, its nodes, a signing key."""
 
     chain_id: bytes
     nodes: list[bare_client.Node]
@@ -68,7 +68,7 @@ def consortium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Consortium]
 
 @pytest.fixture(scope="module")
 def node_client(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with the Node.js client and what it depends on, of the versions it names."""
+    """A folder with the Node.js client and its dependencies, at their pinned versions."""
     if shutil.which("node") is None or shutil.which("npm") is None:
         pytest.skip("node or npm is not installed")
     folder = tmp_path_factory.mktemp("node") / "client"
@@ -78,22 +78,22 @@ def node_client(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def run_node_client(folder: Path, *arguments: str | Path) -> dict[str, Any]:
-    told = json.loads(run("node", "client.mjs", *arguments, cwd=folder))
-    assert isinstance(told, dict)
-    return told
+    result = json.loads(run("node", "client.mjs", *arguments, cwd=folder))
+    assert isinstance(result, dict)
+    return result
 
 
 def test_a_client_on_the_stubs_alone_creates_and_reads_a_twin(consortium: Consortium) -> None:
     body = bare_client.create_body(consortium.chain_id, ADMIN, consortium.seed, "bare-pump")
     signed = bare_client.sign(body, [consortium.seed])
     status = bare_client.submit(consortium.nodes[0], consortium.caller, signed)
-    # Of a quick certificate the answer may tell already.
+    # If certification is quick, the answer may already report it.
     assert status.stage in (
         ledger_service_pb2.STAGE_COMMITTED,
         ledger_service_pb2.STAGE_CERTIFIED,
     )
     assert status.receipt.transaction_id == status.transaction_id == signed.id
-    # Another node than the one that was asked to take it.
+    # Read at a different node than the one that got the transaction.
     twin = bare_client.read_twin(
         consortium.nodes[2], consortium.caller, "bare-pump", status.receipt.height
     )
@@ -107,21 +107,21 @@ def test_a_client_in_another_language_creates_and_reads_a_twin(
     consortium: Consortium, node_client: Path
 ) -> None:
     node = consortium.nodes[1]
-    told = run_node_client(
+    result = run_node_client(
         node_client,
         *("create", ROOT / "proto", node.client_address, f"{node.id}.twinledger"),
         *(node.certificates[0], consortium.chain_id.hex()),
         *(ADMIN, consortium.seed.hex(), "node-js-pump"),
     )
-    assert told["stage"] in ("STAGE_COMMITTED", "STAGE_CERTIFIED")
-    assert told["receipt"] == told["sent"]
-    assert told["twin"] == {
+    assert result["stage"] in ("STAGE_COMMITTED", "STAGE_CERTIFIED")
+    assert result["receipt"] == result["sent"]
+    assert result["twin"] == {
         "id": "node-js-pump",
         "owner": "utility",
         "version": "1",
         "model": "dtmi:example:Pump;1",
     }
-    assert told["properties"] == [["flow", 12.5]]
+    assert result["properties"] == [["flow", 12.5]]
 
 
 def test_a_strangers_bytes_sent_twice_have_one_effect(consortium: Consortium) -> None:
@@ -138,9 +138,9 @@ def test_a_strangers_bytes_sent_twice_have_one_effect(consortium: Consortium) ->
 
 @pytest.fixture(scope="module")
 def vector() -> dict[str, str]:
-    told = json.loads(VECTORS.read_text())["signing"]
-    assert isinstance(told, dict)
-    return told
+    vectors = json.loads(VECTORS.read_text())["signing"]
+    assert isinstance(vectors, dict)
+    return vectors
 
 
 def test_the_stub_client_signs_as_the_vector_says(vector: dict[str, str]) -> None:
@@ -153,8 +153,8 @@ def test_the_stub_client_signs_as_the_vector_says(vector: dict[str, str]) -> Non
 def test_the_client_in_another_language_signs_as_the_vector_says(
     vector: dict[str, str], node_client: Path
 ) -> None:
-    told = run_node_client(node_client, "sign", vector["seed"], vector["body"])
-    assert told == {
+    result = run_node_client(node_client, "sign", vector["seed"], vector["body"])
+    assert result == {
         "transactionId": vector["transaction_id"],
         "publicKey": vector["public_key"],
         "signature": vector["signature"],
@@ -163,9 +163,9 @@ def test_the_client_in_another_language_signs_as_the_vector_says(
 
 @pytest.fixture(scope="module")
 def token_vector() -> dict[str, str]:
-    told = json.loads(VECTORS.read_text())["read_token"]
-    assert isinstance(told, dict)
-    return told
+    vectors = json.loads(VECTORS.read_text())["read_token"]
+    assert isinstance(vectors, dict)
+    return vectors
 
 
 def test_the_stub_client_signs_tokens_as_the_vector_says(token_vector: dict[str, str]) -> None:
@@ -176,5 +176,5 @@ def test_the_stub_client_signs_tokens_as_the_vector_says(token_vector: dict[str,
 def test_the_client_in_another_language_signs_tokens_as_the_vector_says(
     token_vector: dict[str, str], node_client: Path
 ) -> None:
-    told = run_node_client(node_client, "token", token_vector["seed"], token_vector["body"])
-    assert told == {"signature": token_vector["signature"]}
+    result = run_node_client(node_client, "token", token_vector["seed"], token_vector["body"])
+    assert result == {"signature": token_vector["signature"]}

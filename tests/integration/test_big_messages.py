@@ -1,4 +1,4 @@
-"""One device sends big messages to every node, again and again, while somebody else writes."""
+"""One device repeatedly sends large messages to every node, while another client writes."""
 
 import asyncio
 from pathlib import Path
@@ -22,7 +22,7 @@ from twinledger.node.calls.methods import LISTS, TRANSACTIONS
 ROUNDS: Final = 8
 WRITES: Final = 40
 MEMORY_BYTES: Final = 400 << 20
-"""A node has some 80 MiB; parsing one of the largest messages would take ten times as much."""
+"""A node uses some 80 MiB; parsing one of the largest messages would take ten times as much."""
 
 EMPTY_PART: Final = b"\x0a\x00"
 MESSAGES: Final = {
@@ -53,10 +53,10 @@ async def attack(devnet: Devnet) -> None:
             asyncio.to_thread(send_big_messages, layout.chain_id, node, device)
             for node in layout.profile.nodes
         ]
-        told = asyncio.gather(*sending)
+        refusal_codes = asyncio.gather(*sending)
         for _ in range(WRITES):
             await ledger.submit(op.update_twin("pump", [op.increment_property("count", 1)]))
-        assert set().union(*await told) == {Code.TOO_LARGE}
+        assert set().union(*await refusal_codes) == {Code.TOO_LARGE}
         twin = await ledger.twins.get("pump")
         assert [each.value for each in twin.properties] == [WRITES]
     for node in layout.nodes:
@@ -66,8 +66,8 @@ async def attack(devnet: Devnet) -> None:
 
 
 def send_big_messages(chain_id: bytes, node: TrustedNode, device: Identity) -> set[Code]:
-    """Return the codes they are refused with."""
-    told = set()
+    """Sends large messages, and returns the codes with which they are refused."""
+    refusal_codes = set()
     with channel(node.client_address, node.certificates[-1]) as bare:
         calls = calling_as(device, chain_id, node.node_id, bare)
         for path, messages in MESSAGES.items():
@@ -76,5 +76,5 @@ def send_big_messages(chain_id: bytes, node: TrustedNode, device: Identity) -> s
                 try:
                     list(call(message, timeout=60))
                 except grpc.RpcError as error:
-                    told.add(from_rpc(cast("Any", error), node.client_address).code)
-    return told
+                    refusal_codes.add(from_rpc(cast("Any", error), node.client_address).code)
+    return refusal_codes

@@ -1,4 +1,4 @@
-"""A leader that leaves out or refuses transactions is named, called against, and replaced."""
+"""A leader that leaves out or refuses transactions is reported and replaced."""
 
 import asyncio
 import time
@@ -51,10 +51,10 @@ async def story(layout: Layout) -> None:
     ):
         deadline = time.monotonic() + WITHIN_S
         while not all(named_by(layout, name) for name in OTHERS):
-            # A machine that stands still for a moment takes the leadership away all by itself.
+            # A brief stall of the machine is enough to change the leader.
             assert time.monotonic() < deadline
             await make_leader(layout, CENSOR)
-            # Ordering goes on: nothing in consensus tells this leader from a good one.
+            # Ordering continues: consensus cannot tell this leader from an honest one.
             await favoured.submit(op.create_twin(f"favoured-{time.monotonic_ns()}"))
             receipt = await censored.submit(op.create_twin(f"censored-{time.monotonic_ns()}"))
             assert receipt.outcome == "COMMITTED"
@@ -73,7 +73,7 @@ def log(layout: Layout, name: str) -> str:
 
 
 async def make_leader(layout: Layout, name: str) -> None:
-    """Have whoever leads hand over to this node."""
+    """Makes the current leader hand over to this node."""
     deadline = time.monotonic() + WITHIN_S
     while (leader := await one_leader(layout)) != name:
         assert time.monotonic() < deadline
@@ -84,5 +84,5 @@ async def make_leader(layout: Layout, name: str) -> None:
             identity=layout.identity(f"{entry.member}/admin"),
             discover=False,
         ) as ledger:
-            with suppress(LedgerError):  # it may not lead any more: then once more
+            with suppress(LedgerError):  # it may have lost leadership; then retry
                 await ledger.node(leader).transfer_leadership(name)

@@ -1,4 +1,4 @@
-"""The clocks of all nodes were a month ahead for one write, and are right again: writes go on."""
+"""Writes continue after all nodes' clocks were a month ahead for one write and were corrected."""
 
 import asyncio
 import time
@@ -21,7 +21,7 @@ MONTH_S = 30 * 86_400
 
 
 async def learn(net: Devnet) -> None:
-    """Return when every node has heard of the others that their clocks were set."""
+    """Waits until every node has learnt that the others' clocks were changed."""
     waiting = [node.client_address for node in net.layout.nodes]
     deadline = time.monotonic() + WITHIN_S
     while waiting:

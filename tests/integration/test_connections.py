@@ -1,4 +1,4 @@
-"""Strangers open more connections than a node may have files: clients and peers do not notice."""
+"""Unauthenticated callers exceed a node's file limit with connections; others are unaffected."""
 
 import asyncio
 import socket
@@ -22,26 +22,26 @@ PROGRAM = (str(Path(few_files_node.__file__)),)
 STRANGERS = few_files_node.FILES
 AT_ONCE = 16
 HTTP2_BEGINS = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
-"""The preface, and settings that set nothing."""
+"""The connection preface and an empty SETTINGS frame."""
 
 
 def silent(address: str, source: str = "") -> socket.socket:
-    """A connection that says nothing."""
+    """Opens a connection that sends nothing."""
     host, _, port = address.partition(":")
     return socket.create_connection((host, int(port)), WITHIN_S, (source, 0))
 
 
-def idle(address: str, source: str = "", shown: Path | None = None) -> socket.socket:
-    """A connection over TLS that asks for nothing; without the preface it would soon be closed.
+def idle(address: str, source: str = "", pem_file: Path | None = None) -> socket.socket:
+    """Opens a TLS connection that sends only the preface, without which it would soon be closed.
 
-    `shown` is a file with a key and its certificate.
+    `pem_file` holds a key and its certificate.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.set_alpn_protocols(["h2"])
-    if shown is not None:
-        context.load_cert_chain(shown)
-    with ExitStack() as closing:  # a full port hangs up at any moment
+    if pem_file is not None:
+        context.load_cert_chain(pem_file)
+    with ExitStack() as closing:  # a full port may disconnect at any moment
         plain = closing.enter_context(silent(address, source))
         connection = closing.enter_context(context.wrap_socket(plain))
         connection.sendall(HTTP2_BEGINS)
@@ -51,7 +51,7 @@ def idle(address: str, source: str = "", shown: Path | None = None) -> socket.so
 
 @contextmanager
 def strangers(dial: Callable[[str], socket.socket], address: str) -> Iterator[None]:
-    """Hold as many connections as the node has files, as far as it lets them come about."""
+    """Holds as many connections as the node has file descriptors, or as many as it accepts."""
 
     def dialled(_: int) -> None:
         with suppress(OSError):
@@ -85,7 +85,7 @@ def test_strangers_at_both_ports_keep_neither_clients_nor_peers_out(tmp_path: Pa
 
 
 async def write_and_read(layout: Layout, node: NodeEntry) -> None:
-    """What a client does that comes now and knows this node alone."""
+    """Writes and reads as a new client that knows only this node."""
     async with talking_to(layout, node) as ledger:
         twin_id = f"crowded-{uuid4().hex}"
         await ledger.submit(op.create_twin(twin_id))
@@ -98,7 +98,7 @@ async def warnings_of(layout: Layout, node: NodeEntry) -> str:
 
 
 def talking_to(layout: Layout, node: NodeEntry) -> AbstractAsyncContextManager[Ledger]:
-    """A client that knows one node alone."""
+    """Returns a client that knows only one node."""
     who = layout.identity()
     return connect(
         node.client_address,
@@ -110,7 +110,7 @@ def talking_to(layout: Layout, node: NodeEntry) -> AbstractAsyncContextManager[L
 
 
 async def until_connected(layout: Layout, to: NodeEntry, node: NodeEntry) -> None:
-    """Wait until a node has a stream to another."""
+    """Waits until a node has a stream to another."""
     deadline = time.monotonic() + WITHIN_S
     async with talking_to(layout, node) as ledger:
         while to.name not in [p.node_id for p in (await ledger.status()).peers if p.connected]:

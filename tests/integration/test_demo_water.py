@@ -1,4 +1,4 @@
-"""The demonstration on four real nodes, small: it says what it must, and cannot be fooled."""
+"""A small run of the demonstration on four real nodes: it reports correctly, and detects losses."""
 
 import json
 from collections.abc import AsyncIterable, AsyncIterator
@@ -23,19 +23,19 @@ def run_demo(*arguments: str) -> Result:
 def test_a_small_day_is_kept_exactly_once_through_the_loss_of_the_leader(tmp_path: Path) -> None:
     done = run_demo("--dir", str(tmp_path / "devnet"))
     assert done.exit_code == 0, done.stderr
-    told = json.loads(done.stdout)
-    assert told["ok"] is True
-    assert told["transactions_acknowledged"] == told["transactions_found"] > 4 * 56
-    assert (told["transactions_lost"], told["transactions_duplicated"]) == (0, 0)
-    assert told["readings_found"] == told["readings_sent"] == 4 * 216
-    assert len({(node["height"], node["head"]) for node in told["nodes"]}) == 1
-    assert {node["member"] for node in told["nodes"]} == {
+    summary = json.loads(done.stdout)
+    assert summary["ok"] is True
+    assert summary["transactions_acknowledged"] == summary["transactions_found"] > 4 * 56
+    assert (summary["transactions_lost"], summary["transactions_duplicated"]) == (0, 0)
+    assert summary["readings_found"] == summary["readings_sent"] == 4 * 216
+    assert len({(node["height"], node["head"]) for node in summary["nodes"]}) == 1
+    assert {node["member"] for node in summary["nodes"]} == {
         *("utility", "maintenance", "sensors", "regulator"),
     }
-    assert told["leader_after"] != told["leader_killed"]
-    assert told["seconds_without_leader"] > 0
-    check_history(told["history"]["levels"])
-    assert told["downstream"]["count"] == 138
+    assert summary["leader_after"] != summary["leader_killed"]
+    assert summary["seconds_without_leader"] > 0
+    check_history(summary["history"]["levels"])
+    assert summary["downstream"]["count"] == 138
 
 
 def check_history(levels: list[dict[str, float]]) -> None:
@@ -48,7 +48,7 @@ def check_history(levels: list[dict[str, float]]) -> None:
 def test_hiding_one_acknowledged_transaction_from_the_count_fails_the_demonstration(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """On one node only, one transaction only: what the other three hold does not make up for it."""
+    """One transaction on one node: the other three nodes do not make up for it."""
     nodes_read = 0
 
     async def hide_one(
@@ -68,9 +68,9 @@ def test_hiding_one_acknowledged_transaction_from_the_count_fails_the_demonstrat
     done = run_demo("--dir", str(tmp_path / "devnet"))
     assert done.exit_code == 1
     assert done.stdout, done.stderr
-    told = json.loads(done.stdout)
+    summary = json.loads(done.stdout)
     assert nodes_read == 4
-    assert told["ok"] is False
-    assert told["transactions_lost"] == 1
-    assert told["failures"] == ["1 acknowledged transactions are lost"]
+    assert summary["ok"] is False
+    assert summary["transactions_lost"] == 1
+    assert summary["failures"] == ["1 acknowledged transactions are lost"]
     assert "1 acknowledged transactions are lost" in done.stderr

@@ -1,4 +1,4 @@
-"""A devnet of real processes: up, killed, restarted, down, and up again with what it stored."""
+"""A devnet of real processes: up, killed, restarted, down, and up again with its stored data."""
 
 import asyncio
 import json
@@ -47,7 +47,7 @@ def status(folder: Path) -> Any:
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Iterator[Path]:
-    """Where a devnet may be made; whatever runs there is ended."""
+    """A folder for a devnet; all nodes in it are stopped afterwards."""
     path = tmp_path / "D"
     yield path
     if (path / "devnet.json").exists():
@@ -57,11 +57,11 @@ def folder(tmp_path: Path) -> Iterator[Path]:
 def test_a_devnet_comes_up_survives_its_leader_and_keeps_what_it_stored(folder: Path) -> None:
     up = command("devnet", "up", "--nodes", "4", "--dir", folder, "--detach", "--json")
     assert up.returncode == 0, up.stderr
-    told = json.loads(up.stdout)
-    assert told["dir"] == str(folder)
-    assert [set(node) for node in told["nodes"]] == [STATUS_FIELDS] * 4
-    assert [node["role"] for node in told["nodes"]].count("leader") == 1
-    assert all(node["pid"] for node in told["nodes"])
+    output = json.loads(up.stdout)
+    assert output["dir"] == str(folder)
+    assert [set(node) for node in output["nodes"]] == [STATUS_FIELDS] * 4
+    assert [node["role"] for node in output["nodes"]].count("leader") == 1
+    assert all(node["pid"] for node in output["nodes"])
 
     layout = Layout.load(folder)
     with connect_sync(profile=layout.profile, identity=layout.identity()) as ledger:
@@ -145,21 +145,21 @@ def test_in_the_foreground_it_takes_everything_down_when_interrupted(
     words += ["--json"] if json_too else []
     with subprocess.Popen(
         words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment()
-    ) as shown:
+    ) as foreground:
         try:
-            assert shown.stdout is not None
+            assert foreground.stdout is not None
             lines = []
-            for line in shown.stdout:
+            for line in foreground.stdout:
                 lines.append(line)
                 if "leader" in line:
                     break
             assert all(node["pid"] for node in status(folder)["nodes"])
-            shown.send_signal(signal.SIGINT)
-            rest, errors = shown.communicate(timeout=60)
+            foreground.send_signal(signal.SIGINT)
+            rest, errors = foreground.communicate(timeout=60)
         finally:
-            shown.kill()
+            foreground.kill()
     assert "leader" in lines[-1], rest + errors
-    assert shown.returncode == 0, errors
+    assert foreground.returncode == 0, errors
     assert "Stopped" in errors
     assert [node["pid"] for node in status(folder)["nodes"]] == [None, None]
 

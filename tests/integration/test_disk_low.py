@@ -1,4 +1,4 @@
-"""A nearly full disk: leadership goes elsewhere, writes are refused, reads go on, and it ends."""
+"""A nearly full disk: leadership moves, writes are refused, reads go on, the node recovers."""
 
 import asyncio
 import os
@@ -59,7 +59,7 @@ def test_a_leader_on_a_nearly_full_disk_hands_over_and_a_full_one_stops_and_come
     layout = create(tmp_path / "devnet", 3, settings=settings)
     devnet = Devnet(layout)
     with ExitStack() as mounted:
-        # Whoever comes to lead has a small disk.
+        # Any node may become the leader, so each gets a small disk.
         disks = {
             node.name: mounted.enter_context(small_disk(layout.node_folder(node) / "data"))
             for node in layout.nodes
@@ -72,7 +72,7 @@ def test_a_leader_on_a_nearly_full_disk_hands_over_and_a_full_one_stops_and_come
 
 @contextmanager
 def small_disk(folder: Path) -> Iterator[Path]:
-    """Put what lies in a folder onto a file system of its own, mounted at the same place."""
+    """Moves a folder's content onto its own file system, mounted at the same path."""
     kept = folder.with_name("kept")
     folder.rename(kept)
     folder.mkdir()
@@ -88,7 +88,7 @@ def small_disk(folder: Path) -> Iterator[Path]:
 def fill(disk: Path, leave_mib: int) -> Path:
     ballast = disk / "ballast"
     free = shutil.disk_usage(disk).free
-    # Unbuffered it takes the room that there is, should a node have taken some meanwhile.
+    # Unbuffered, so that it fills whatever space is left if a node has used some meanwhile.
     with ballast.open("ab", buffering=0) as file:
         file.write(bytes(max(0, free - (leave_mib << 20))))
     return ballast
@@ -123,7 +123,7 @@ async def fill_and_free(devnet: Devnet, layout: Layout, disks: Mapping[str, Path
         ballast.unlink()
         await accepted(here)
 
-        # Now to the last byte: the node stops, says why, and comes back when there is room.
+        # Now fill the last byte: the node stops, reports why, and restarts when there is space.
         ballast = fill(disk, 0)
         await stopped_for_room(devnet, victim, there)
         ballast.unlink()
@@ -158,7 +158,7 @@ async def led_by_another(layout: Layout, name: str) -> bool:
 
 
 async def stopped_for_room(devnet: Devnet, victim: NodeEntry, ledger) -> None:
-    """Write elsewhere until the node with the full disk has stopped, and look at what it says."""
+    """Writes elsewhere until the node with the full disk has stopped, and checks its report."""
     deadline = time.monotonic() + WITHIN_S
     while devnet.process(victim).pid is not None:
         assert time.monotonic() < deadline, "the node does not notice its full disk"

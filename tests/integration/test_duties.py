@@ -1,4 +1,4 @@
-"""Nodes are led out of service and back while clients write: no call of theirs fails."""
+"""Nodes are taken out of service and back while clients write, and no call fails."""
 
 import asyncio
 import json
@@ -44,7 +44,7 @@ def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
 
 @asynccontextmanager
 async def talking_to(layout: Layout, node: NodeEntry, member: str = "") -> AsyncIterator[Ledger]:
-    """A client of one node alone, by default as the admin of its own member."""
+    """A client of one node only, by default as the admin of that node's member."""
     async with connect(
         node.client_address,
         profile=layout.profile,
@@ -65,14 +65,14 @@ def test_leadership_goes_to_the_node_that_its_operator_names(devnet: Devnet) -> 
     leader = asyncio.run(one_leader(layout))
     heir = next(node.name for node in layout.nodes if node.name != leader)
     while not transferred(layout, leader, heir):
-        # On a busy machine another one may lead before the leader is asked, or just after.
+        # On a busy machine the leader may change just before or after it is asked.
         assert time.monotonic() < deadline
         leader = asyncio.run(one_leader(layout))
         heir = next(node.name for node in layout.nodes if node.name != leader)
 
 
 def transferred(layout: Layout, leader: str, heir: str) -> bool:
-    """Have the leadership given to a node; whether it has it."""
+    """Transfers leadership to a node, and returns whether it leads."""
     done = transfer(layout, leader, "--to", heir)
     if done.returncode == 0:
         assert json.loads(done.stdout)["leader_id"] == heir
@@ -96,7 +96,7 @@ def test_a_transfer_that_cannot_be_is_refused(
     layout, deadline = devnet.layout, time.monotonic() + 90
     codes = list[str]()
     while code not in codes:
-        # On a busy machine the node that is asked may have come to lead, or lead no more.
+        # On a busy machine the called node may have gained or lost leadership.
         assert time.monotonic() < deadline, codes
         leader = asyncio.run(one_leader(layout))
         asked = next(node.name for node in layout.nodes if (node.name == leader) == leads)
@@ -119,13 +119,13 @@ def test_another_members_admin_neither_drains_a_node_nor_moves_its_leadership(
 
 
 async def asked_once(layout: Layout, name: str, transaction: bytes) -> LedgerError:
-    """How a node refuses a transaction; the SDK would go on trying."""
-    (way,) = (each for each in endpoints_of(layout.profile) if each.node_id == name)
-    node = RemoteNode.at(way, ReadTokens(layout.identity(), layout.chain_id))
+    """Returns a node's refusal of a transaction; the SDK would keep retrying."""
+    (endpoint,) = (each for each in endpoints_of(layout.profile) if each.node_id == name)
+    node = RemoteNode.at(endpoint, ReadTokens(layout.identity(), layout.chain_id))
     try:
         with pytest.raises(grpc.aio.AioRpcError) as refused:
             await node.ledger.Submit(SubmitRequest(transaction=transaction), timeout=60)
-        return from_rpc(refused.value, way.address)
+        return from_rpc(refused.value, endpoint.address)
     finally:
         await node.channel.close(None)
 
@@ -143,9 +143,11 @@ def test_a_leader_that_drains_sends_writes_elsewhere_serves_reads_and_is_taken_b
             assert refused.code is Code.DRAINING
             assert refused.retry_after_us > 0
             assert (await here.twins.get("kept")).version == 1
-            assert any("taken out of service" in said for said in (await node.status()).warnings)
+            assert any(
+                "taken out of service" in warning for warning in (await node.status()).warnings
+            )
             assert await one_leader(layout) != name
-            # Whoever knows other nodes does not notice.
+            # A client that knows other nodes is unaffected.
             async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
                 await ledger.submit(op.create_twin("elsewhere"))
             await node.take_writes()
@@ -184,7 +186,7 @@ async def roll(devnet: Devnet, layout: Layout) -> None:
 
 
 class Streamed:
-    """What became of a stream of transactions."""
+    """The outcome of a stream of transactions."""
 
     count = 0
     failures: list[LedgerError]
@@ -195,9 +197,9 @@ class Streamed:
 
 @asynccontextmanager
 async def streaming(ledger: Ledger) -> AsyncIterator[Streamed]:
-    """Write over one submit stream, and read what was written, until left."""
+    """Writes over one submit stream, and reads the writes back, until the context is left."""
     await ledger.submit(op.create_twin("streamed"))
-    told, stop = Streamed(), asyncio.Event()
+    progress, stop = Streamed(), asyncio.Event()
 
     async def many() -> AsyncIterator[op.Operation]:
         while not stop.is_set():
@@ -206,9 +208,9 @@ async def streaming(ledger: Ledger) -> AsyncIterator[Streamed]:
 
     async def write() -> None:
         async for outcome in ledger.submit_many(many(), window=8):
-            told.count += 1
+            progress.count += 1
             if outcome.error is not None:
-                told.failures.append(outcome.error)
+                progress.failures.append(outcome.error)
 
     async def read() -> None:
         while not stop.is_set():
@@ -218,7 +220,7 @@ async def streaming(ledger: Ledger) -> AsyncIterator[Streamed]:
     async with asyncio.TaskGroup() as group:
         group.create_task(write())
         group.create_task(read())
-        yield told
+        yield progress
         stop.set()
     twin = await ledger.twins.get("streamed")
-    assert [p.value for p in twin.properties] == [told.count]
+    assert [p.value for p in twin.properties] == [progress.count]

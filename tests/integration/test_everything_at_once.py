@@ -1,4 +1,4 @@
-"""Four real nodes bear whatever clients and strangers send, all at once, beside honest work."""
+"""Four real nodes survive all attacks of clients and outsiders at once, and do honest work."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -71,7 +71,7 @@ async def bear(devnet: Devnet, layout: Layout) -> None:
 
 
 async def attack(layout: Layout, hostile: Identity) -> None:
-    """Write, read, watch and flood as much as one operator's key and no key at all allow."""
+    """Writes, reads, watches and floods as much as it can, with an operator's key and without."""
     owner = layout.identity(f"{hostile.member}/admin")
     async with connect(profile=layout.profile, identity=owner, timeout_seconds=WITHIN_S) as ledger:
         await ledger.submit(op.admit_identity(hostile.name, hostile.key.public_key, Role.OPERATOR))
@@ -92,13 +92,13 @@ async def attack(layout: Layout, hostile: Identity) -> None:
 
 
 def policies(twin_id: str) -> list[Operation]:
-    """Fill a twin's policy."""
+    """Returns operations that fill a twin's policy."""
     paths = (f"reported/p{number}" for number in range(DEFAULT_LIMITS.max_policy_rules))
     return [put_rule(twin_id, rule("everyone", [Permission.READ], path=path)) for path in paths]
 
 
 async def write(ledger: Ledger) -> None:
-    """Set and delete below a path, and then the path itself, again and again."""
+    """Repeatedly sets and deletes properties below a path, and then the path itself."""
     below = [f"a/{number}" for number in range(BELOW)]
     changes = [op.set_property(path, 1) for path in below]
     changes += [op.delete_property(path) for path in below]
@@ -108,7 +108,7 @@ async def write(ledger: Ledger) -> None:
 
 
 async def read(channel: Any, ledger: Ledger) -> None:
-    """Read what is large, watch from the beginning, and submit what is signed wrongly."""
+    """Reads large data, watches from the beginning, and submits wrongly signed transactions."""
     large = ledger.sign(op.update_twin("large", [op.set_property("x", "x" * 200_000)])).raw
     wrong = ledger_pb.SubmitRequest(transaction=large[:-1] + bytes([large[-1] ^ 1]))
     twins: Any = TwinServiceStub(channel)
@@ -138,7 +138,7 @@ async def read(channel: Any, ledger: Ledger) -> None:
 
 
 async def ask_for_health(node: NodeEntry, certificate: bytes) -> None:
-    """Open more streams than a node takes of strangers, and hang up on them all."""
+    """Opens more unauthenticated streams than a node accepts, and drops them all."""
     async with AsyncExitStack() as held:
         for _ in range(AT_ONCE):
             channel = open_channel(node.client_address, certificate)
@@ -150,7 +150,7 @@ async def ask_for_health(node: NodeEntry, certificate: bytes) -> None:
 
 
 def flood_until_closed(address: str) -> None:
-    """Send frames that belong to no call until the node hangs up."""
+    """Sends frames that belong to no call until the node disconnects."""
     with suppress(OSError), idle(address, FLOODER) as connection:
         flood(connection)
         raise AssertionError("nobody hung up")

@@ -1,6 +1,6 @@
-"""Every number of every request at its extremes, in requests that mean something besides.
+"""Every number of every request at its extremes, in otherwise meaningful requests.
 
-Nonsense seldom gets as far: a history is read only of a twin that is there.
+Random messages seldom get this far: a history, for example, is read only for an existing twin.
 """
 
 from collections.abc import Iterator
@@ -33,11 +33,11 @@ _MEANING: Final[dict[str, Any]] = {
     "protocol_version": PROTOCOL_VERSION,
 }
 _SKIPPED: Final = ("ServerReflectionInfo", "Exchange")
-"""The first has no numbers of ours; a stream of messages is the fuzzer's."""
+"""The first has no numbers of ours; message streams are left to the fuzzer."""
 
 
 def meaningful(kind: Descriptor, known: dict[str, Any]) -> Iterator[Message]:
-    """A message with all its fields, once for each field of a oneof; lists have one item."""
+    """Yields a message with all fields set, once for each field of a oneof; lists have one item."""
     groups = [list(group.fields) for group in kind.oneofs if len(group.fields) > 1]
     chosen = groups[0] if groups else [None]
     for choice in chosen:
@@ -58,7 +58,7 @@ def meaningful(kind: Descriptor, known: dict[str, Any]) -> Iterator[Message]:
 
 
 def numbers(message: Message) -> Iterator[tuple[Message, Any]]:
-    """Every number in a message, set or not."""
+    """Yields every numeric field in a message, set or not."""
     for field in message.DESCRIPTOR.fields:
         value = getattr(message, field.name)
         if field.message_type is not None:
@@ -70,15 +70,15 @@ def numbers(message: Message) -> Iterator[tuple[Message, Any]]:
 
 
 def at_extremes(message: Message) -> Iterator[tuple[str, bytes]]:
-    """The message with one number after the other at each of its extremes, and with all."""
-    places = list(numbers(message))
-    for holder, field in places:
+    """Yields the message with each number in turn at each of its extremes, and with all at once."""
+    number_fields = list(numbers(message))
+    for holder, field in number_fields:
         before = bytes(holder.SerializePartialToString())
         for value in _EXTREMES[field.type]:
             _put(holder, field, value)
             yield f"{field.full_name} = {value}", message.SerializeToString()
             holder.ParseFromString(before)
-    for holder, field in places:
+    for holder, field in number_fields:
         _put(holder, field, _EXTREMES[field.type][-1])
     yield "all", message.SerializeToString()
 
@@ -93,7 +93,7 @@ def _put(holder: Message, field: FieldDescriptor, value: int) -> None:
 def throw_extremes(
     target: Target, methods: list[MethodDescriptor], known: dict[str, Any]
 ) -> list[str]:
-    """Throw all of them; what came back that is not right."""
+    """Sends all of them, and returns the answers that are wrong."""
     with ThreadPoolExecutor(8) as pool:
         thrown = [
             (f"{method.name}: {what}", pool.submit(target.throw, method, [raw]))

@@ -1,6 +1,7 @@
-"""Whoever floods a connection with frames that belong to no call is hung up on, and nobody else is.
+"""A caller that floods a connection with frames outside any call is disconnected; nobody else is.
 
-gRPC bounds what calls bring, but reads other frames for as long as they come, and does little else.
+gRPC limits the data of calls, but reads other frames for as long as they arrive, and does little
+else meanwhile.
 """
 
 import logging
@@ -25,7 +26,7 @@ from twinledger.v1 import ledger_service_pb2 as pb
 SETTINGS, HEADERS, DATA = 4, 1, 0
 END_STREAM, END_HEADERS = 1, 4
 FLOODER = "127.0.0.9"
-"""Its address: nobody else gets in from there."""
+"""The flooder's address, which no other caller uses."""
 PATH = "/twinledger.v1.LedgerService/GetReadHeight"
 
 
@@ -41,7 +42,7 @@ def frame(kind: int, flags: int, stream: int, content: bytes) -> bytes:
 
 
 def call(node: SingleNode, path: str = PATH, request: bytes = b"", stream: int = 1) -> bytes:
-    """The frames of a call by the admin, by hand: its headers are not compressed."""
+    """Returns the hand-built frames of a call by the admin, with uncompressed headers."""
     now_us = time.time_ns() // 1000
     admin, chain_id = node.admin, node.genesis.chain_id
     token = make_token(admin.key, admin.identity, chain_id, node.node_id, path, now_us)
@@ -62,7 +63,7 @@ def call(node: SingleNode, path: str = PATH, request: bytes = b"", stream: int =
 
 
 def string(content: bytes) -> bytes:
-    """A string of HPACK (RFC 7541, 5.2) without Huffman's code."""
+    """Returns an HPACK string (RFC 7541, 5.2) without Huffman coding."""
     if len(content) < 127:
         return bytes([len(content)]) + content
     rest, length = len(content) - 127, bytearray([127])
@@ -73,11 +74,11 @@ def string(content: bytes) -> bytes:
 
 
 NO_CALLS = frame(0x77, 0, 0, b"") * 1_000
-"""Frames of a type that nobody knows. gRPC reads no more settings from who takes no answers."""
+"""Frames of an unknown type: gRPC stops reading SETTINGS from a peer that reads no answers."""
 
 
 def flood(connection: socket.socket) -> None:
-    """Send 900 MB that belong to no call."""
+    """Sends 900 MB that belong to no call."""
     for _ in range(100_000):
         connection.sendall(NO_CALLS)
 
@@ -101,10 +102,10 @@ def test_a_node_that_floods_another_is_hung_up_on_and_named(
 ) -> None:
     with SingleNode(tmp_path, peers=1) as attacked:
         (other,) = attacked.held.keys() - {attacked.node_id}
-        own, shown = attacked.held[other], tmp_path / "shown.pem"
-        shown.write_bytes(own.key + to_pem(own.certificate))
+        own, pem_file = attacked.held[other], tmp_path / "shown.pem"
+        pem_file.write_bytes(own.key + to_pem(own.certificate))
         with (
-            idle(attacked.peer_address, FLOODER, shown) as connection,
+            idle(attacked.peer_address, FLOODER, pem_file) as connection,
             pytest.raises((ConnectionError, ssl.SSLError)),
         ):
             flood(connection)

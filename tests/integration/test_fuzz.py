@@ -1,8 +1,8 @@
-"""Every RPC of a real node, thrown at with nonsense: what comes back, and what stays as it was.
+"""Fuzzes every RPC of a real node, and checks the answers and that nothing changes.
 
-The methods come from the service descriptors, so that a new one is fuzzed without being named. A
-response is right, and an error with a code of the catalogue other than INTERNAL. Only messages over
-the size limit never reach the node: gRPC turns them away itself.
+The methods come from the service descriptors, so that a new one is fuzzed automatically. A response
+is acceptable, and so is an error with a catalogue code other than INTERNAL. Only messages over the
+size limit never reach the node: gRPC rejects them itself.
 """
 
 import asyncio
@@ -37,14 +37,14 @@ PEER_METHODS: Final = list(peer_service_pb2.DESCRIPTOR.services_by_name["PeerSer
 ROUNDS: Final = 16
 ROUNDS_FULL: Final = 400
 PATIENCE_S: Final = 0.4
-"""Some nonsense asks for heights that never come, and waits as long as the caller does."""
+"""Some random requests ask for heights that never come, and wait as long as the caller does."""
 QUIET_S: Final = 60.0
 ANSWERED, OUT_OF_TIME = "answered", "out of time"
 
 
 @dataclass(frozen=True)
 class Target:
-    """A node, the channel by which it is thrown at, and what of it must not change."""
+    """A node, the channel for fuzzing it, and the state that must not change."""
 
     node: SingleNode
     channel: Any
@@ -52,7 +52,7 @@ class Target:
     def throw(
         self, method: MethodDescriptor, messages: Iterable[bytes], patience_s: float = PATIENCE_S
     ) -> str:
-        """Send messages whether the method takes so many or not; what came back."""
+        """Sends messages, whether or not the method takes that many, and returns the outcome."""
         path = f"/{method.containing_service.full_name}/{method.name}"
         call: Any = self.channel.stream_stream(path, None, None)
         answers = call(iter(messages), timeout=patience_s)
@@ -66,12 +66,12 @@ class Target:
         return ANSWERED
 
     def digest(self) -> tuple[object, ...]:
-        """The newest header with its roots: whatever changed would show in it."""
+        """Returns the newest header with its roots, which would reveal any change."""
         chain = self.node.node.resources.stores.chain
         return chain.applied_height, chain.header(chain.applied_height or 0)
 
     def waits(self) -> dict[str, int]:
-        """What waits in the node: open calls, transactions, callers' waits."""
+        """Returns the numbers of open calls, pending transactions and waiting callers."""
         return asyncio.run_coroutine_threadsafe(self._waits(), self.node.loop).result(QUIET_S)
 
     async def _waits(self) -> dict[str, int]:
@@ -105,13 +105,13 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SingleNode]:
 
 @pytest.fixture(scope="module")
 def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SingleNode]:
-    """One of three, of which the others never come up: who throws is one of them."""
+    """One node of three; the other two never start, and the fuzzer acts as one of them."""
     with SingleNode(tmp_path_factory.mktemp("peer"), peers=2) as running:
         yield running
 
 
 def shots(nonsense: Nonsense, method: MethodDescriptor) -> Iterator[list[bytes]]:
-    """Garbage, nonsense, nonsense bent, and too many messages or too few."""
+    """Yields garbage, random and damaged messages, and too many or too few messages."""
     while True:
         raw = nonsense.message(method.input_type).SerializeToString()
         yield [nonsense.garbage()]
@@ -124,22 +124,22 @@ def shots(nonsense: Nonsense, method: MethodDescriptor) -> Iterator[list[bytes]]
 def bombard(
     target: Target, methods: list[MethodDescriptor], rounds: int, seed: int
 ) -> Counter[str]:
-    """Throw at all methods; what came back, how often."""
+    """Fuzzes all methods, and returns how often each outcome occurred."""
     known = (target.node.genesis.chain_id, target.node.key.public_key)
-    told: Counter[str] = Counter()
+    outcomes: Counter[str] = Counter()
     with ThreadPoolExecutor(8) as pool:
         for number, method in enumerate(methods):
             source = shots(Nonsense(seed * 1000 + number, known), method)
             thrown = [pool.submit(target.throw, method, next(source)) for _ in range(rounds)]
             for each in thrown:
                 outcome = each.result()
-                told[outcome] += 1
+                outcomes[outcome] += 1
                 assert right(outcome), f"{method.full_name}, seed {seed}: {outcome}"
-    return told
+    return outcomes
 
 
 def right(outcome: str) -> bool:
-    """A code of the catalogue but not INTERNAL, an answer, or what gRPC says by itself."""
+    """Returns whether it is an answer, a catalogue code other than INTERNAL, or gRPC's own."""
     if outcome in Code.__members__:
         return outcome != Code.INTERNAL
     return outcome in (ANSWERED, OUT_OF_TIME)
@@ -179,10 +179,10 @@ def test_nonsense_from_a_client_earns_codes_and_changes_nothing(
 ) -> None:
     target = Target(node, node.channel)
     before = target.digest()
-    told = bombard(target, METHODS, rounds, seed=5)
-    print(dict(told))
-    assert told["MALFORMED"] > 0
-    assert told[ANSWERED] > 0
+    outcomes = bombard(target, METHODS, rounds, seed=5)
+    print(dict(outcomes))
+    assert outcomes["MALFORMED"] > 0
+    assert outcomes[ANSWERED] > 0
     until_quiet(target)
     assert target.digest() == before
     node.take_writes()
@@ -197,9 +197,9 @@ def test_nonsense_from_a_peer_earns_codes_and_changes_nothing(
 ) -> None:
     target = Target(peer, peer.peer_channel)
     before = target.digest()
-    told = bombard(target, PEER_METHODS, rounds, seed=7)
-    print(dict(told))
-    assert told["MALFORMED"] > 0
+    outcomes = bombard(target, PEER_METHODS, rounds, seed=7)
+    print(dict(outcomes))
+    assert outcomes["MALFORMED"] > 0
     until_quiet(target)
     assert target.digest() == before
     status = OperatorServiceStub(peer.channel)
@@ -214,30 +214,30 @@ def test_a_greeted_peer_that_talks_nonsense_is_hung_up_on_with_a_code(peer: Sing
         node_id=other, chain_id=peer.genesis.chain_id, protocol_version=PROTOCOL_VERSION, boot=9
     )
     first = peer_service_pb2.ExchangeRequest(hello=hello).SerializeToString()
-    before, told = target.digest(), Counter[str]()
+    before, outcomes = target.digest(), Counter[str]()
     nonsense = Nonsense(11, (peer.genesis.chain_id,))
     for number in range(60):
         raw = nonsense.message(peer_service_pb2.ExchangeRequest.DESCRIPTOR).SerializeToString()
         bad = nonsense.bent(raw) if number % 2 else raw
         outcome = target.throw(exchange, [first, bad])
         assert right(outcome), outcome
-        told[outcome] += 1
-    print(dict(told))
-    assert told["MALFORMED"] > 0
+        outcomes[outcome] += 1
+    print(dict(outcomes))
+    assert outcomes["MALFORMED"] > 0
     assert target.digest() == before
 
 
 def test_signed_nonsense_is_judged_by_codes_and_never_stops_the_node(node: SingleNode) -> None:
     node.take_writes()
-    nonsense, told = Nonsense(13, (node.key.public_key,)), Counter[str]()
+    nonsense, outcomes = Nonsense(13, (node.key.public_key,)), Counter[str]()
     chosen = random.Random(13)
     for _ in range(150):
         operations = [nonsense.message(Operation.DESCRIPTOR) for _ in range(chosen.choice((1, 2)))]
         outcome = node.outcome(node.transaction(*operations))  # type: ignore[arg-type]
         assert outcome == "COMMITTED" or (outcome in Code.__members__ and outcome != "INTERNAL")
-        told[outcome] += 1
-    print(dict(told))
-    assert len(told) > 5
+        outcomes[outcome] += 1
+    print(dict(outcomes))
+    assert len(outcomes) > 5
     assert node.outcome(node.transaction(create("after-all"))) == "COMMITTED"
 
 

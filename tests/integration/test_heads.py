@@ -1,4 +1,4 @@
-"""Real nodes certify what they order: closely, through kills, and never without a quorum."""
+"""Real nodes certify their blocks: promptly, despite kills, and never without a quorum."""
 
 import asyncio
 import random
@@ -39,12 +39,12 @@ KILLS = 2
 MISSED_CHANGES = 40
 """Far more than a node could ask for one by one while a test waits."""
 KEPT_HEIGHTS = 64
-"""Enough that no reader is overtaken under load, and few enough to write more of them."""
+"""Large enough that no reader is overtaken under load, small enough for a test to exceed."""
 
 
 @pytest.fixture(scope="module")
 def all_nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
-    """Five members: the certifying quorum is four, the majority that orders three."""
+    """Five members: the certificate quorum is four, Raft's majority three."""
     settings = {"storage": {"kept_heights": KEPT_HEIGHTS}}
     made = Devnet(create(tmp_path_factory.mktemp("heads") / "devnet", 5, settings=settings))
     try:
@@ -55,24 +55,24 @@ def all_nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
 
 @pytest.fixture
 def devnet(all_nodes: Devnet) -> Devnet:
-    """All of them up, whatever an earlier test left."""
+    """The devnet with all nodes up, whatever an earlier test left."""
     asyncio.run(all_nodes.up())
     return all_nodes
 
 
 async def until(layout: Layout, fits: Callable[[dict[str, NodeStatus]], bool]) -> None:
-    """Wait until the nodes that answer are as wanted."""
+    """Waits until the statuses of the nodes that answer satisfy a condition."""
     deadline = time.monotonic() + WITHIN_S
     while True:
-        found = {v.entry.name: v.status for v in await view_nodes(layout) if v.status}
-        if fits(found):
+        statuses = {v.entry.name: v.status for v in await view_nodes(layout) if v.status}
+        if fits(statuses):
             return
-        assert time.monotonic() < deadline, f"not so: {found}"
+        assert time.monotonic() < deadline, f"not so: {statuses}"
         await asyncio.sleep(POLL_S)
 
 
-def all_certified(found: dict[str, NodeStatus]) -> bool:
-    return all(each.certified_height == each.applied_height for each in found.values())
+def all_certified(statuses: dict[str, NodeStatus]) -> bool:
+    return all(each.certified_height == each.applied_height for each in statuses.values())
 
 
 def test_nodes_certify_under_load_and_through_kills(devnet):
@@ -99,7 +99,7 @@ async def certify_through_kills(devnet: Devnet, layout: Layout) -> None:
 
 
 async def check_lag(ledger: Ledger) -> None:
-    """Under load the newest certificate follows the newest block closely."""
+    """Checks that under load the newest certificate closely follows the newest block."""
     lags = list[int]()
     for _ in range(20):
         head = await ledger.head()
@@ -111,7 +111,7 @@ async def check_lag(ledger: Ledger) -> None:
 
 
 async def check_certificates(layout: Layout) -> None:
-    """Every node's certificate holds, and nobody is suspected."""
+    """Checks that every node's certificate is valid, and that nobody is suspected."""
     genesis = Genesis.parse(layout.genesis.read_bytes())
     witnesses, origin = witness_set(genesis.consortium), origin_of(layout.chain_id)
     for view in await view_nodes(layout):
@@ -138,15 +138,17 @@ async def lose_the_certifying_quorum(devnet: Devnet, layout: Layout) -> None:
         await devnet.kill(victim)
     up = [node.client_address for node in layout.nodes if node.name not in victims]
     who = layout.identity()
-    # What is not certified yet nobody can prove: here it is what the nodes say that counts.
+    # Uncertified state cannot be proven, so use plain reads here.
     async with connect(up, profile=layout.profile, identity=who, verify=False) as ledger:
         receipt = await ledger.submit(op.create_twin("ordered"))
-        await until(layout, lambda found: all(waits(each, victims) for each in found.values()))
+        await until(
+            layout, lambda statuses: all(waits(each, victims) for each in statuses.values())
+        )
         for number in range(KEPT_HEIGHTS + 8):
             await ledger.submit(op.create_twin(f"ordered-{number}"))
         head = await ledger.head()
         assert head.certified_height is None or head.certified_height < receipt.height
-        # The newest state that can be proven stays, however many blocks come after it.
+        # The newest provable state is kept, however many blocks follow it.
         async with connect(up, profile=layout.profile, identity=who) as proving:
             assert (await proving.twins.get("certified")).version == 1
         certified = asyncio.create_task(
@@ -158,13 +160,13 @@ async def lose_the_certifying_quorum(devnet: Devnet, layout: Layout) -> None:
 
 
 def waits(status: NodeStatus, silent: list[str]) -> bool:
-    """The node says that certification waits, and for whom."""
-    told = [warning for warning in status.warnings if warning.startswith("Certification waits")]
-    return bool(told) and all(name in told[0] for name in silent)
+    """Returns whether the node reports that certification waits for the silent nodes."""
+    matching = [warning for warning in status.warnings if warning.startswith("Certification waits")]
+    return bool(matching) and all(name in matching[0] for name in silent)
 
 
 def test_a_node_whose_state_was_altered_stops_and_names_the_first_difference(tmp_path):
-    # A devnet of its own: what the altered node signed stays signed, so it never comes back.
+    # A separate devnet: the altered node's signatures remain, so it can never rejoin.
     layout = create(tmp_path / "devnet", 4)
     devnet = Devnet(layout)
     try:
@@ -189,17 +191,17 @@ async def alter_a_value(devnet: Devnet, layout: Layout) -> None:
         increment = op.increment_property("count", 1)
         receipt = await ledger.submit(op.update_twin("pump-7", [increment]), certified=True)
         await stopped(devnet, victim)
-        told = DataFolder.last_exit(layout.node_folder(victim) / "data")
-        assert told is not None
-        assert (told.code, told.exit_code) == ("DIVERGED", 65)
-        assert f"the first differing height is {receipt.height}" in told.sentence
-        assert "twin pump-7, reported/count: 8 here, 42 certified" in told.sentence
-        assert receipt.transaction_id.hex() in told.sentence
+        last_exit = DataFolder.last_exit(layout.node_folder(victim) / "data")
+        assert last_exit is not None
+        assert (last_exit.code, last_exit.exit_code) == ("DIVERGED", 65)
+        assert f"the first differing height is {receipt.height}" in last_exit.sentence
+        assert "twin pump-7, reported/count: 8 here, 42 certified" in last_exit.sentence
+        assert receipt.transaction_id.hex() in last_exit.sentence
         await ledger.submit(op.create_twin("without-it"), certified=True)
 
 
 def flip(layout: Layout, victim: NodeEntry) -> None:
-    """Change a value in the state, as somebody with access to the disk could."""
+    """Changes a value in the state, as somebody with access to the disk could."""
     store = plyvel.DB(str(layout.node_folder(victim) / "data" / "chain"))
     key = STATE_PREFIX + property_key(TwinId("pump-7"), Section.REPORTED, "count")
     record = decode(store.get(key))
@@ -221,7 +223,7 @@ def test_a_node_that_missed_many_changes_of_the_witnesses_is_soon_certified_agai
 
 
 async def miss_changes(devnet: Devnet, layout: Layout) -> None:
-    """Each new key of an admin changes the witnesses: they know who endorses a next key."""
+    """Each new admin key changes the witness set, which lists who may endorse a next key."""
     await until(layout, all_certified)
     away, name = layout.nodes[1].name, f"{layout.members[-1]}/admin"
     await devnet.kill(away)
@@ -236,7 +238,9 @@ async def miss_changes(devnet: Devnet, layout: Layout) -> None:
     layout.key_file(name).unlink()
     admin.save(layout.key_file(name))
     await devnet.restart(away)
-    await until(layout, lambda found: len(found) == len(layout.nodes) and all_certified(found))
+    await until(
+        layout, lambda statuses: len(statuses) == len(layout.nodes) and all_certified(statuses)
+    )
 
 
 def test_every_nodes_mark_is_a_head_that_it_signed(devnet):

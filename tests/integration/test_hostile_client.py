@@ -1,4 +1,4 @@
-"""Single transactions that once ended every node, sent by a client to real ones: they go on."""
+"""Real nodes survive the single transactions that once crashed every node."""
 
 import asyncio
 import json
@@ -46,7 +46,7 @@ async def attack(devnet: Devnet, layout: Layout) -> None:
 
 
 async def send_half_a_character(ledger: Ledger, layout: Layout) -> None:
-    """A join file whose certificate is text that no encoding has, by a device and by an admin."""
+    """Sends, as a device and as an admin, a join file with unencodable text as its certificate."""
     device = Identity(IdentityName(f"{layout.members[0]}/device"), KEY)
     await ledger.submit(op.admit_identity(device.name, KEY.public_key, Role.DEVICE))
     content = json.loads(join_of("maker", 5000).partition(b"\n\n")[0])
@@ -57,7 +57,7 @@ async def send_half_a_character(ledger: Ledger, layout: Layout) -> None:
 
 
 async def admit_while_being_removed(ledger: Ledger, layout: Layout) -> None:
-    """A member casts the deciding vote for its own removal, and admits somebody with it."""
+    """Has a member cast the deciding vote for its own removal, and admit somebody with it."""
     first, second, *_, last = (layout.identity(f"{name}/admin") for name in layout.members)
     planned = (await ledger.consortium(allow_uncertified=True)).plan(
         RemoveMember(MemberName(layout.members[-1]))
@@ -72,7 +72,7 @@ async def admit_while_being_removed(ledger: Ledger, layout: Layout) -> None:
 
 
 async def rejection(ledger: Ledger, author: Identity, *operations: Operation) -> str:
-    """The code that a block rejects a transaction with."""
+    """Returns the code with which a block rejects a transaction."""
     with pytest.raises(Rejected) as caught:
         await ledger.submit(*operations, authors=[author])
     return caught.value.code

@@ -1,6 +1,6 @@
 """One member attacks all others by every means we know, while honest clients write.
 
-No node ends or grows, no write is lost or refused, and writes go on during each attack.
+No node crashes or grows, no write is lost or refused, and writes continue during each attack.
 """
 
 import asyncio
@@ -39,9 +39,9 @@ WRITERS = 4
 MORE = 20
 """Transactions that must be acknowledged during each attack."""
 MEMORY_MAX = 1 << 30
-"""A node has some 80 MiB, and up to 400 while large messages come that it refuses."""
+"""A node uses some 80 MiB, and up to 400 while it refuses large messages."""
 DISK_MAX = 96 << 20
-"""Of which a node reserves two thirds."""
+"""A node's disk reserve is two thirds of this."""
 
 
 def test_writes_go_on_whatever_one_member_does(tmp_path: Path) -> None:
@@ -79,7 +79,7 @@ def play(folder: Path, attacks: Sequence[Attack], scale: int = 1) -> Devnet:
 
 @contextmanager
 def three_and_an_evil_peer(folder: Path, scale: int = 1) -> Iterator[tuple[Devnet, EvilPeer]]:
-    """Make a devnet of four, of which one is played by the evil peer."""
+    """Creates a devnet of four nodes, one of which is played by the evil peer."""
     layout = create(folder / "devnet", 4, settings={"consensus": {"order_within_s": 3}})
     honest = tuple(node for node in layout.nodes if node.name != EVIL)
     devnet = Devnet(replace(layout, nodes=honest))
@@ -91,7 +91,7 @@ def three_and_an_evil_peer(folder: Path, scale: int = 1) -> Iterator[tuple[Devne
 
 @asynccontextmanager
 async def writing(devnet: Devnet, evil: EvilPeer) -> AsyncIterator[Accounts]:
-    """Have honest clients write beside the evil peer; check in the end what became of it all."""
+    """Runs honest clients beside the evil peer, and checks all their writes at the end."""
     await devnet.up()
     layout, accounts = devnet.layout, Accounts()
     async with connect(
@@ -124,7 +124,7 @@ async def get_rid(devnet: Devnet, evil: EvilPeer) -> None:
     layout = devnet.layout
     deadline = time.monotonic() + WITHIN_S
     async with writing(devnet, evil) as accounts, evil.at_work(EvilPeer.campaign):
-        # It may lose the leadership because the machine stood still, and not for what it did.
+        # It may lose leadership because the machine stalled, rather than for its attack.
         while not all(named_by(devnet, node) for node in layout.nodes):
             assert time.monotonic() < deadline
             await have_it_elected(devnet, evil)
@@ -146,7 +146,7 @@ async def part(devnet: Devnet, evil: EvilPeer) -> None:
 
 
 async def have_it_elected(devnet: Devnet, evil: EvilPeer) -> None:
-    """End the leader, until two nodes are left that cannot order without the evil peer."""
+    """Stops the leader, until two nodes are left that cannot order without the evil peer."""
     evil.elected.clear()
     leader = await devnet.kill(await one_leader(devnet.layout))
     async with asyncio.timeout(WITHIN_S):
@@ -155,12 +155,12 @@ async def have_it_elected(devnet: Devnet, evil: EvilPeer) -> None:
 
 
 def named_by(devnet: Devnet, node: NodeEntry) -> bool:
-    """Whether a node has warned its operator of the evil peer as a leader."""
+    """Returns whether a node has warned its operator of the evil peer as a leader."""
     return f"{EVIL} leads and has not ordered a transaction" in devnet.process(node).log.read_text()
 
 
 def check_sizes(devnet: Devnet) -> None:
-    """Check that no node took more memory or disk than it should."""
+    """Checks that no node used more memory or disk than it should."""
     for node in devnet.layout.nodes:
         pid = devnet.process(node).pid
         assert pid is not None
@@ -170,7 +170,7 @@ def check_sizes(devnet: Devnet) -> None:
 
 
 def disk_use(folder: Path) -> int:
-    """Return how large the files of a folder are together, while some come and go."""
+    """Returns the total size of a folder's files, tolerating files that come and go."""
     size = 0
     for path, _, names in os.walk(folder):
         for name in names:
@@ -180,7 +180,7 @@ def disk_use(folder: Path) -> int:
 
 
 async def nothing_waits(layout: Layout) -> None:
-    """Wait until nothing is left in any pool: what stays there has others blame their leader."""
+    """Waits until all pools are empty: a leftover transaction makes nodes blame their leader."""
     deadline = time.monotonic() + WITHIN_S
     while any(
         view.status is None or view.status.pool_transactions for view in await view_nodes(layout)

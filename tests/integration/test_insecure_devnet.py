@@ -1,4 +1,4 @@
-"""A devnet of real processes that encrypts nothing, and what those meet who do not know it."""
+"""A plaintext devnet of real processes, and the errors of clients and nodes that expect TLS."""
 
 import json
 import time
@@ -30,8 +30,8 @@ def test_it_works_and_says_that_it_is_insecure(layout):
         assert ledger.submit(operations.create_twin("in-the-open")).height > 0
         assert any("Nothing is encrypted" in each for each in ledger.status().warnings)
     log = (layout.node_folder(layout.nodes[0]) / "node.log").read_text()
-    said = [json.loads(line)["message"] for line in log.splitlines()]
-    assert "nothing is encrypted, and nobody who connects is checked" in said
+    messages = [json.loads(line)["message"] for line in log.splitlines()]
+    assert "nothing is encrypted, and nobody who connects is checked" in messages
 
 
 def test_a_client_that_wants_tls_is_told_that_there_is_none(layout):
@@ -46,7 +46,7 @@ def test_a_client_that_wants_tls_is_told_that_there_is_none(layout):
 
 
 def test_a_node_that_wants_tls_names_the_plaintext_peer(layout):
-    """One node is set to encrypt: the two sides say what keeps them apart."""
+    """One node is set to use TLS: both sides report why they cannot connect."""
     settings = layout.node_folder(layout.nodes[2]) / "node.toml"
     text = settings.read_text()
     assert "insecure = true" in text
@@ -56,10 +56,10 @@ def test_a_node_that_wants_tls_names_the_plaintext_peer(layout):
     process.end(time.monotonic() + 15)
     process.start()
     deadline = time.monotonic() + 90
-    while not (said(layout, 2, "TLS_MISSING") and said(layout, 0, "TLS_REQUIRED")):
+    while not (has_reported(layout, 2, "TLS_MISSING") and has_reported(layout, 0, "TLS_REQUIRED")):
         assert time.monotonic() < deadline, "nobody names the plaintext peer"
         time.sleep(0.1)
 
 
-def said(layout: Layout, number: int, code: str) -> bool:
+def has_reported(layout: Layout, number: int, code: str) -> bool:
     return code in (layout.node_folder(layout.nodes[number]) / "node.log").read_text()

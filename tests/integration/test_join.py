@@ -39,20 +39,20 @@ def until(holds: Callable[[], bool], what: str) -> None:
 
 
 def voters(devnet: Path) -> dict[str, bool]:
-    """Every node that the ledger has, and whether it votes."""
-    shown = run("consortium", "show", "--devnet", devnet)
-    return {n["node_id"]: n["voter"] for member in shown["members"] for n in member["nodes"]}
+    """Returns every node on the ledger, and whether it votes."""
+    output = run("consortium", "show", "--devnet", devnet)
+    return {n["node_id"]: n["voter"] for member in output["members"] for n in member["nodes"]}
 
 
 def still_orders(devnet: Path, node: str) -> bool:
-    """Whether a node's status says that somebody orders whom the ledger does not name any more."""
+    """Returns whether a node's status says that a removed node is still ordering."""
     config, key = devnet / "nodes" / node / "node.toml", devnet / "keys" / "utility.admin.key"
     status = run("node", "status", "--config", config, "--key", key)
     return any("still ordering" in warning for warning in status["warnings"])
 
 
 def decide(devnet: Path, *change: object, members: tuple[str, ...]) -> None:
-    """The first member proposes, the others approve."""
+    """Proposes as the first member and approves as the others."""
     first, *others = members
     made = run("consortium", "propose", *change, "--devnet", devnet, "--as", f"{first}/admin")
     number = made["events"][0]["subject"]
@@ -74,7 +74,7 @@ def test_a_company_joins_votes_and_another_is_removed(
     shutil.copy(folder / "plant.admin.key", devnet / "keys")
     decide(devnet, "remove", "sensors", members=("utility", "maintenance", "plant"))
     until(lambda: set(voters(devnet)) == {"utility-1", "maintenance-1", "plant-1"}, "one too many")
-    # Who orders follows a moment later: until then the removed node counts in majorities.
+    # Raft's configuration follows a moment later; until then the removed node counts in majorities.
     until(lambda: not still_orders(devnet, "utility-1"), "utility-1 still counts the removed node")
     until(lambda: not still_orders(devnet, "maintenance-1"), "maintenance-1 still counts it")
     run("devnet", "kill", "maintenance-1", "--dir", devnet)

@@ -65,7 +65,7 @@ async def kill_and_count(
 
 
 async def kill_one(devnet: Devnet, layout: Layout, chance: random.Random, kill: int) -> None:
-    """Kill the leader every second time, else any node; bring it back."""
+    """Kills the leader every second time, otherwise any node, and restarts it."""
     leader = await one_leader(layout)
     victim = leader if kill % 2 == 0 else chance.choice(layout.nodes).name
     await devnet.kill(victim)

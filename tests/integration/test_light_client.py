@@ -1,4 +1,4 @@
-"""A client that has every read proven: by a real node, and by one that lies."""
+"""A client that verifies every read, against a real node and against a lying one."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator

@@ -1,7 +1,7 @@
-"""A client of a lying node: whatever call it lies in, nothing untrue is ever returned.
+"""A client of a lying node never returns anything untrue, whichever call the node lies in.
 
-The calls come from the services' descriptors. One that is in none of the tables below fails the
-first test, so that a new one cannot be forgotten: say what a client does with its answer.
+The calls come from the services' descriptors. A call that is in none of the tables below fails the
+first test, so a new one cannot be forgotten: record there what a client does with its answer.
 """
 
 import asyncio
@@ -47,18 +47,18 @@ async def listed(items: AsyncIterator[Item]) -> list[Item]:
 
 
 async def watched(ledger: Ledger) -> list[Any]:
-    """Three updates; fewer when the node keeps them back, which it can."""
-    found: list[Any] = []
+    """Returns three updates, or fewer if the node withholds them, which it can."""
+    collected: list[Any] = []
     async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:
         with suppress(TimeoutError):
             async with asyncio.timeout(2):
-                while len(found) < 3:
-                    found.append(replace(await anext(updates), cursor=Cursor(0, 0)))
-    return found
+                while len(collected) < 3:
+                    collected.append(replace(await anext(updates), cursor=Cursor(0, 0)))
+    return collected
 
 
 async def submitted(ledger: Ledger) -> list[Any]:
-    """What a certified receipt says, of a transaction whose effects are known."""
+    """Returns the content of a certified receipt, for a transaction whose effects are known."""
     name = f"new-{os.urandom(8).hex()}"
     receipt = await ledger.submit(op.create_twin(name), certified=True)
     (event,) = receipt.events
@@ -68,13 +68,13 @@ async def submitted(ledger: Ledger) -> list[Any]:
 async def submitted_many(ledger: Ledger) -> list[Any]:
     names = [f"many-{os.urandom(8).hex()}" for _ in range(2)]
     items = [op.create_twin(name) for name in names]
-    found = await listed(ledger.submit_many(items, wait=Wait.CERTIFIED))
-    receipts = [each.receipt for each in found]
+    collected = await listed(ledger.submit_many(items, wait=Wait.CERTIFIED))
+    receipts = [each.receipt for each in collected]
     return [(each.outcome, each.events[0].subject in names) for each in receipts]
 
 
 async def known(ledger: Ledger) -> Any:
-    """The receipt of a transaction; None when the node says that it knows none, which it can."""
+    """Returns a transaction's receipt, or None if the node denies knowing it, which it can."""
     block = await ledger.block(2)
     status = await ledger.transaction(block.receipts[0].transaction_id)
     return status.receipt
@@ -98,8 +98,8 @@ async def _without_heights(items: AsyncIterator[Any]) -> list[Any]:
 
 
 async def _traced(ledger: Ledger) -> list[Any]:
-    found = await ledger.twins.trace("pump-7", Direction.DOWNSTREAM)
-    return [*found.twins, *found.relationships]
+    collected = await ledger.twins.trace("pump-7", Direction.DOWNSTREAM)
+    return [*collected.twins, *collected.relationships]
 
 
 PROVEN: dict[str, Read] = {
@@ -126,7 +126,7 @@ PROVEN: dict[str, Read] = {
     "ConsortiumService.ListProposals": lambda ledger: ledger.proposals(),
     "ConsortiumService.ListIdentities": lambda ledger: listed(ledger.identities.list()),
 }
-"""By call: the read of the SDK that returns what the call answers, and has it proven."""
+"""For each call, the SDK read that returns its answer and verifies it."""
 
 UNPROVEN: dict[str, str] = {
     "LedgerService.SubmitBatch": "the SDK does not use it: it sends over SubmitStream",
@@ -137,7 +137,7 @@ UNPROVEN: dict[str, str] = {
     "OperatorService.ShutOut": "what the node itself did",
     "OperatorService.Backup": "a copy for the node's own operator, which its restore checks",
 }
-"""By call: why its answer is no data of the ledger's, or none that a client takes."""
+"""For each call, why its answer is not ledger data, or not data that a client accepts."""
 
 MAY_BE_LESS = {
     "TwinService.ListTwins",
@@ -148,7 +148,7 @@ MAY_BE_LESS = {
     "LedgerService.GetTransaction",
     "LedgerService.ListEvidence",
 }
-"""Where a node can withhold: items of a list, the content of updates, or that it knows at all."""
+"""The calls in which a node can withhold list items, the content of updates, or everything."""
 
 
 @dataclass(frozen=True)
@@ -159,7 +159,7 @@ class World:
     truths: dict[str, Any]
 
     def connected(self, *nodes: LyingNode, timeout_seconds: float = 30.0) -> Any:
-        """A client that knows these nodes, and asks the first one first."""
+        """Returns a client that knows these nodes, and asks the first one first."""
         return connect(
             profile=trusting(*nodes),
             identity=self.identity,
@@ -205,30 +205,30 @@ def test_every_call_says_what_a_client_does_with_its_answer():
     assert {f"{m.containing_service.name}.{m.name}" for m in METHODS} == {*PROVEN, *UNPROVEN}
 
 
-def is_true(name: str, told: Any, truth: Any) -> bool:
-    """Whether nothing untrue was told; less may have been, where a node can withhold."""
-    if name not in MAY_BE_LESS or not isinstance(told, list):
-        return told == truth or (name in MAY_BE_LESS and told is None)
-    return all(getattr(each, "withheld", False) or each in truth for each in told)
+def is_true(name: str, returned: Any, truth: Any) -> bool:
+    """Returns whether the result has nothing untrue; it may be partial if a node can withhold."""
+    if name not in MAY_BE_LESS or not isinstance(returned, list):
+        return returned == truth or (name in MAY_BE_LESS and returned is None)
+    return all(getattr(each, "withheld", False) or each in truth for each in returned)
 
 
 async def lied_to(world: World, name: str, lie: Callable[[str, Message], Message]) -> str:
-    """What comes of a read while the node lies: "true", or the code of the refusal."""
+    """Returns the outcome of a read from the lying node: "true", or the error code."""
     try:
-        # There is no other node: whatever it does not answer ends with the timeout.
+        # There is no other node, so any call that it does not answer ends with the timeout.
         async with world.connected(world.liar, timeout_seconds=1.5) as ledger:
             world.liar.lie = lie
-            told = await PROVEN[name](ledger)
+            returned = await PROVEN[name](ledger)
     except LedgerError as error:
         return str(error.code)
     finally:
         world.liar.lie = honest
-    assert is_true(name, told, world.truths[name]), f"{name}: {told}"
+    assert is_true(name, returned, world.truths[name]), f"{name}: {returned}"
     return "true"
 
 
 def alters(chance: random.Random, lies: list[str], only: str) -> Callable[[str, Message], Message]:
-    """Lies once: in an answer of one call, or of the call that proves."""
+    """Returns a lie that alters one answer: of the given call, or of the call that proves."""
 
     def lie(method: str, answer: Message) -> Message:
         if method != only or lies:
@@ -240,15 +240,15 @@ def alters(chance: random.Random, lies: list[str], only: str) -> Callable[[str, 
 
 
 def alter_answers(world: World, name: str, tries: int) -> None:
-    chance, caught, told = random.Random(name), 0, 0
+    chance, caught, lie_count = random.Random(name), 0, 0
     for number in range(tries):
         lies: list[str] = []
         only = name if number % 2 else "LedgerService.Prove"
         outcome = asyncio.run(lied_to(world, name, alters(chance, lies, only)))
-        told += len(lies)
+        lie_count += len(lies)
         caught += bool(lies) and outcome != "true"
-    print(name, "lies", told, "refused", caught)
-    assert caught or name == "LedgerService.ListEvidence", f"{told} lies, and none was noticed"
+    print(name, "lies", lie_count, "refused", caught)
+    assert caught or name == "LedgerService.ListEvidence", f"{lie_count} lies, and none was noticed"
 
 
 @pytest.mark.parametrize("name", PROVEN)
@@ -289,10 +289,10 @@ def test_whatever_one_node_answers_the_truth_comes_from_the_next(
             return await PROVEN[name](ledger)
 
     try:
-        told = asyncio.run(read())
+        returned = asyncio.run(read())
     finally:
         world.liar.lie, world.liar.refuse = honest, nothing
-    assert is_true(name, told, world.truths[name]), f"{name}: {told}"
+    assert is_true(name, returned, world.truths[name]), f"{name}: {returned}"
 
 
 def hiding(method: str, request: bytes) -> Refusal | None:

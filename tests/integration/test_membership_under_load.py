@@ -1,6 +1,6 @@
-"""Members come, go and replace nodes under load and through kills; nothing acknowledged is lost.
+"""Members join, leave and replace nodes under load and with kills; no acknowledged write is lost.
 
-Every change of who certifies is proven from genesis at the end, by `twinledger verify`.
+At the end `twinledger verify` proves every change of the witnesses from genesis.
 """
 
 import asyncio
@@ -35,8 +35,8 @@ CALLS = 4
 Story = Callable[[Membership], Awaitable[None]]
 
 
-def told(path: Path, story: Story, think_s: float) -> None:
-    """Tell a story on four members under load, and hold it against the books at the end."""
+def run_story(path: Path, story: Story, think_s: float) -> None:
+    """Runs a story on four members under load, and checks the acknowledged writes at the end."""
     devnet = Devnet(create(path / "devnet", 4, settings=SLOW_TICKS))
     running: list[Devnet] = [devnet]
     try:
@@ -75,7 +75,7 @@ async def _tell(running: list[Devnet], story: Story, think_s: float) -> None:
 
 
 async def kill_and_restart(membership: Membership, *, leader: bool) -> None:
-    """SIGKILL the leader, or a node that follows, and start it again."""
+    """Kills the leader or a follower with SIGKILL, and restarts it."""
     devnet = membership.devnet
     founders = [node for node in devnet.layout.nodes if node.name.endswith("-1")]
     victim = await who_leads(devnet) if leader else founders[-1]
@@ -84,7 +84,7 @@ async def kill_and_restart(membership: Membership, *, leader: bool) -> None:
 
 
 async def who_leads(devnet: Devnet) -> NodeEntry:
-    """The leader; one that a change took out of ordering leaves none for a moment."""
+    """Returns the leader; after a change removes the leader there is briefly none."""
     deadline = time.monotonic() + WITHIN_S
     while (leads := leader_of(await view_nodes(devnet.layout))) is None:
         assert time.monotonic() < deadline, "nobody leads"
@@ -93,7 +93,7 @@ async def who_leads(devnet: Devnet) -> NodeEntry:
 
 
 async def grow(membership: Membership, member: str, *, leader: bool) -> NodeEntry:
-    """Admit a member, with a kill while its node catches up."""
+    """Admits a member, with a kill while its node catches up."""
     entry = await membership.admit(member)
     await kill_and_restart(membership, leader=leader)
     await membership.voting(entry)
@@ -101,7 +101,7 @@ async def grow(membership: Membership, member: str, *, leader: bool) -> NodeEntr
 
 
 async def shrink(membership: Membership, member: str, *, leader: bool) -> None:
-    """Remove a member, with a kill while the others take it out of ordering."""
+    """Removes a member, with a kill while the others take it out of ordering."""
     gone = await membership.remove(member)
     began = time.monotonic()
     await cut_off(membership, gone)
@@ -112,7 +112,7 @@ async def shrink(membership: Membership, member: str, *, leader: bool) -> None:
 
 
 async def cut_off(membership: Membership, gone: NodeEntry) -> None:
-    """Wait until every node has closed the removed one's stream, by its name and the reason."""
+    """Waits until every node has closed the removed node's stream, with its name and the reason."""
     layout = membership.devnet.layout
     deadline = time.monotonic() + WITHIN_S
     for node in layout.nodes:
@@ -142,7 +142,7 @@ def test_members_come_replace_two_nodes_at_once_and_go_again(
     async def story(membership: Membership) -> None:
         for turn, member in enumerate(members):
             await grow(membership, member, leader=turn % 2 == 0)
-        # Two nodes for two others at once: no single step leads there.
+        # Two nodes are replaced at once, which takes more than one configuration step.
         olds = membership.devnet.layout.nodes[-2:]
         news = await membership.replace(*olds, suffix="2")
         await kill_and_restart(membership, leader=True)
@@ -152,4 +152,4 @@ def test_members_come_replace_two_nodes_at_once_and_go_again(
         for turn, member in enumerate(members):
             await shrink(membership, member, leader=turn % 2 == 1)
 
-    told(tmp_path, story, think_s)
+    run_story(tmp_path, story, think_s)

@@ -1,4 +1,4 @@
-"""Too few nodes are up to certify, and the members mend it by the commands that they know."""
+"""Too few nodes are up to certify, and the members repair that with the usual commands."""
 
 import asyncio
 import time
@@ -24,31 +24,32 @@ def test_members_vote_and_replace_a_lost_node_while_nothing_can_be_certified(
 
 
 def _mend(devnet: Path) -> None:
-    def said(*words: object, by: str = "utility") -> Any:
+    def output_of(*words: object, by: str = "utility") -> Any:
         return answer("consortium", *words, "--devnet", devnet, "--as", f"{by}/admin")
 
     for node in ("insurer-1", "regulator-1"):
         answer("devnet", "kill", node, "--dir", devnet)
     asyncio.run(_propose(Layout.load(devnet)))
-    listed = said("proposals")
+    listed = output_of("proposals")
     assert [each["number"] for each in listed["proposals"]] == [1]
     assert not listed["basis"]["certified"]
     assert len(listed["basis"]["as_nodes_say"]) >= 2
     kinds = [
-        said("vote", 1, "--approve", by=member)["events"][0]["kind"]
+        output_of("vote", 1, "--approve", by=member)["events"][0]["kind"]
         for member in ("maintenance", "sensors", "insurer")
     ]
     assert kinds == ["VOTED", "VOTED", "PROPOSAL_PASSED"]
-    # A plan stands on what has just passed, though nobody can prove it.
+    # A plan builds on the proposal that has just passed, although nobody can prove it yet.
     assert (
-        said("plan", "rules", "max_operations=5")["before"]["rules"]["remove_member_percent"] == 60
+        output_of("plan", "rules", "max_operations=5")["before"]["rules"]["remove_member_percent"]
+        == 60
     )
-    _replace(devnet, said)
+    _replace(devnet, output_of)
     answer("devnet", "restart", "regulator-1", "--dir", devnet)
     deadline = time.monotonic() + 90
-    while not (shown := said("show"))["basis"]["certified"]:
-        assert time.monotonic() < deadline, shown
-    assert {node["node_id"] for member in shown["members"] for node in member["nodes"]} >= {
+    while not (output := output_of("show"))["basis"]["certified"]:
+        assert time.monotonic() < deadline, output
+    assert {node["node_id"] for member in output["members"] for node in member["nodes"]} >= {
         "insurer-2"
     }
 
@@ -63,10 +64,10 @@ async def _propose(layout: Layout) -> None:
         assert len((await ledger.consortium(allow_uncertified=True)).reported_by) >= 2
 
 
-def _replace(devnet: Path, said: Any) -> None:
+def _replace(devnet: Path, output_of: Any) -> None:
     join, key = devnet / "new", devnet / "keys" / "insurer.admin.key"
     about = ("--member", "insurer", "--node", "insurer-2", "--identity", key)
     where = ("--peer-address", "127.0.0.1:7209", "--client-address", "127.0.0.1:7109")
     answer("consortium", "join", "init", join, *about, *where)
-    replaced = said("replace-node", "insurer-1", join / "join.json", by="insurer")
+    replaced = output_of("replace-node", "insurer-1", join / "join.json", by="insurer")
     assert replaced["outcome"] == "COMMITTED"

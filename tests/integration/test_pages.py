@@ -1,4 +1,4 @@
-"""Every command of docs/operations and of the front page, run as it stands."""
+"""Runs every command of docs/operations and of the README exactly as written."""
 
 import asyncio
 import subprocess
@@ -31,9 +31,9 @@ ELSEWHERE = {"join.md", "replace.md"}
 ALONE = {"devnet.md"}
 """Pages that make the devnet themselves."""
 SHORT = {"disk-full.md"}
-"""Pages that are run always; the others are long."""
+"""Pages that are always run; the others take long."""
 LANGUAGES = {COMMANDS, "", "toml", "ini", "json", "python"}
-"""What is fenced; without a name it is output."""
+"""The languages of fenced blocks; a block without one is output."""
 LIAR = (str(Path(__file__).with_name("lying_witness_node.py")),)
 
 ALL = [FRONT_PAGE, *sorted(OPERATIONS.glob("*.md"))]
@@ -48,7 +48,7 @@ PAGES = [
 def devnet(
     tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
 ) -> Iterator[Devnet]:
-    # Of a long page one must lead on until its last block, while others keep the machine busy.
+    # On a long page the leader must stay until the last block, even on a busy machine.
     settings = {"consensus": {"tick_ms": 200 if request.config.getoption("--full") else 20}}
     net = Devnet(create(tmp_path_factory.mktemp("pages") / "D", 4, settings=settings))
     try:
@@ -60,21 +60,21 @@ def devnet(
 
 
 async def certify(layout: Layout, twin_id: str) -> None:
-    """Create a twin: there is a history, and it is certified."""
+    """Creates a twin, so that there is a certified history."""
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
         await ledger.submit(op.create_twin(twin_id), certified=True, timeout_seconds=WITHIN_S)
 
 
 @pytest.fixture
 def terminal(tmp_path: Path) -> Iterator[Terminal]:
-    """In an empty folder."""
+    """A terminal in an empty folder."""
     opened = Terminal(tmp_path)
     yield opened
     end(opened)
 
 
 def end(terminal: Terminal, kept: Devnet | None = None) -> None:
-    """End what pages left running, the devnets of pages that failed too."""
+    """Ends everything that pages left running, including the devnets of pages that failed."""
     terminal.close()
     for file in terminal.folder.glob(f"*/{FILE_NAME}"):
         if kept is None or file.parent != kept.layout.path:
@@ -84,7 +84,7 @@ def end(terminal: Terminal, kept: Devnet | None = None) -> None:
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("page", PAGES)
 def test_every_command_of_a_page_does_what_it_says(devnet: Devnet, page: Path) -> None:
-    # What a page that failed left down shall not make the next one fail.
+    # Nodes that a failed page left down must not make the next page fail.
     asyncio.run(devnet.up())
     if page.name in BEFORE:
         asyncio.run(BEFORE[page.name](devnet))
@@ -94,7 +94,7 @@ def test_every_command_of_a_page_does_what_it_says(devnet: Devnet, page: Path) -
             terminal.run(block)
     finally:
         end(terminal, devnet)
-    # Whatever a page teaches to break, it teaches to mend: all nodes are up and agree.
+    # A page repairs whatever it breaks: all nodes are up and agree.
     asyncio.run(same_head(devnet.layout))
 
 
@@ -145,21 +145,21 @@ def test_no_command_is_fenced_as_something_that_nobody_runs(page: Path) -> None:
             assert not begun & programs, f"{page.name} has a command that is not in a block of sh"
 
 
-# What a page says of the devnet before its commands.
+# The preconditions that pages state for the devnet.
 
 
 async def utility_1_leads(devnet: Devnet) -> None:
-    """As docs/operations/node.md says."""
+    """Sets up the devnet as docs/operations/node.md assumes."""
     layout, deadline = devnet.layout, time.monotonic() + WITHIN_S
     while (leader := await one_leader(layout)) != "utility-1":
         assert time.monotonic() < deadline, f"{leader} leads on"
         words = ("--node", leader, "--to", "utility-1", "--devnet", layout.path)
-        # It may not lead any more, or lead on: then once more.
+        # It may have lost leadership, or kept it; then retry.
         await asyncio.to_thread(run, "node", "transfer-leadership", *words)
 
 
 async def regulator_1_lied(devnet: Devnet) -> None:
-    """As docs/operations/evidence.md says: the others hold what convicts it; it runs honestly."""
+    """Sets up evidence.md: the others have evidence against it, and it now runs honestly."""
     layout = devnet.layout
     *others, liar = layout.nodes
     assert liar.name == "regulator-1"

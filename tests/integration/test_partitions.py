@@ -1,8 +1,8 @@
-"""Cut wires, one-way cuts, slow wires and paused processes between real nodes, under load.
+"""Cut links, one-way cuts, slow links and paused processes between real nodes, under load.
 
-Through all of it nothing acknowledged is lost, no read is stale, and when the wires are whole again
-there is a leader and writes go on. How soon is what the simulation and `scripts/bench --failover`
-say: here the machine may be busy.
+No acknowledged write is lost, no read is stale, and once the links are healed there is a leader and
+writes continue. How soon is measured by the simulation and by `scripts/bench --failover`, since
+here the machine may be busy.
 """
 
 import asyncio
@@ -64,14 +64,14 @@ def wired(tmp_path_factory) -> Iterator[World]:
 
 @pytest.fixture
 def world(wired: World) -> World:
-    """Every wire whole and every node up, whatever an earlier test left."""
+    """The world with all links healed and all nodes up, whatever an earlier test left."""
     wired.links.heal()
     asyncio.run(wired.devnet.up())
     return wired
 
 
 class Faults:
-    """What is done to the wires and the processes."""
+    """The faults that are applied to links and processes."""
 
     def __init__(self, world: World) -> None:
         self._devnet, self._layout, self._links = world
@@ -80,19 +80,19 @@ class Faults:
         self._links.isolate(await one_leader(self._layout))
 
     async def silence_the_leader(self) -> None:
-        """It hears everybody, nobody hears it."""
+        """Cuts the leader's outgoing links only."""
         leader = await one_leader(self._layout)
         for far in self._others(leader):
             self._links.cut(leader, far)
 
     async def deafen_the_leader(self) -> None:
-        """Everybody hears it, it hears nobody: it must not lead on without a majority."""
+        """Cuts the leader's incoming links only: it must step down without a majority."""
         leader = await one_leader(self._layout)
         for near in self._others(leader):
             self._links.cut(near, leader)
 
     async def part_two_and_leave_a_bridge(self) -> None:
-        """Two nodes cannot talk; the third can talk to both."""
+        """Cuts the links between two nodes; the third can reach both."""
         leader = await one_leader(self._layout)
         far = self._others(leader)[0]
         self._links.cut(leader, far)
@@ -158,14 +158,14 @@ async def through_a_fault(world: World, fault: str) -> None:
 
 
 class Register:
-    """What was written last and acknowledged, and how often it was read."""
+    """The last acknowledged write, and the number of reads."""
 
     acknowledged = 0
     reads = 0
 
 
 async def write_register(stop: asyncio.Event, ledger: Ledger, twin: str, seen: Register) -> None:
-    """Write 1, 2, 3, ...; note each only when it is acknowledged."""
+    """Writes 1, 2, 3, ... and records each only when it is acknowledged."""
     number = 0
     while not stop.is_set():
         number += 1
@@ -176,12 +176,12 @@ async def write_register(stop: asyncio.Event, ledger: Ledger, twin: str, seen: R
 
 
 async def read_register(stop: asyncio.Event, layout: Layout, twin: str, seen: Register) -> None:
-    """Read linearizably at random nodes; a read never shows less than was acknowledged before."""
+    """Reads linearizably at random nodes; no read may miss an earlier acknowledged write."""
     chance = random.Random(twin)
     while not stop.is_set():
         before = seen.acknowledged
         endpoint = chance.choice(endpoints_of(layout.profile))
-        with suppress(grpc.RpcError):  # a node cut off cannot confirm anything: it says so
+        with suppress(grpc.RpcError):  # an isolated node cannot confirm a read, and says so
             value = await linearizable_value(layout, endpoint, twin)
             assert value >= before, (
                 f"{endpoint.address} showed {value} after {before} was acknowledged"
@@ -201,7 +201,7 @@ async def linearizable_value(layout: Layout, endpoint: Endpoint, twin: str) -> i
 
 
 async def acknowledged_after(seen: Register) -> None:
-    """Wait until something more is acknowledged: writes go on."""
+    """Waits until another write is acknowledged."""
     before, deadline = seen.acknowledged, time.monotonic() + WITHIN_S
     while seen.acknowledged <= before:
         assert time.monotonic() < deadline, "no write is acknowledged after healing"

@@ -1,4 +1,4 @@
-"""Who gets through to the peer port of a node, and how fast whoever may not any more is cut off."""
+"""The peer port admits only recorded certificates, and quickly cuts off those that are removed."""
 
 import asyncio
 import queue
@@ -47,13 +47,13 @@ class Stream:
         self._requests.put(ExchangeRequest(hello=hello(node, claimed)))
         self._channel = channel(node.peer_address, node.held[node.node_id].certificate, own)
         requests = iter(self._requests.get, None)
-        # The port may still be taking up the certificate that the ledger just got.
+        # The port may still be loading the certificate that was just recorded.
         exchange = PeerServiceStub(self._channel).Exchange
         self._answers = iter(exchange(requests, timeout=60, wait_for_ready=True))
         assert next(self._answers).hello.node_id == node.node_id
 
     def end(self) -> str:
-        """Wait until the node ends the stream; return the code."""
+        """Waits until the node ends the stream, and returns the code."""
         with pytest.raises(grpc.RpcError) as ended:
             next(self._answers)
         self._requests.put(None)
@@ -72,7 +72,7 @@ def call(node: SingleNode, own: Credential, claimed: str) -> grpc.RpcError:
 
 
 def assert_cut_off(node: SingleNode, own: Credential, claimed: str) -> None:
-    """Check that every call is refused, and soon every connection."""
+    """Checks that every call is refused, and soon every connection."""
     deadline = time.monotonic() + WITHIN_S
     while (error := call(node, own, claimed)).code() is not grpc.StatusCode.UNAVAILABLE:
         assert code_of(error) in {"PEER_UNKNOWN", "PEER_CERTIFICATE"}
@@ -80,13 +80,13 @@ def assert_cut_off(node: SingleNode, own: Credential, claimed: str) -> None:
 
 
 def change(node: SingleNode, **certificates: list[Credential]) -> None:
-    """Execute a block that leaves these nodes, with these certificates, in the ledger."""
-    shown = {name.replace("_", "-"): held for name, held in certificates.items()}
+    """Executes a block that leaves these nodes, with these certificates, on the ledger."""
+    by_node = {name.replace("_", "-"): held for name, held in certificates.items()}
     founding = {record.node_id: (member, record) for member, record in node.genesis.nodes}
 
     async def execute() -> None:
         nodes = [founding[node.node_id]]
-        for name, held in shown.items():
+        for name, held in by_node.items():
             new = tuple(NodeCertificate(each.certificate, 1) for each in held)
             member, record = founding[NodeId(name)]
             nodes.append((member, replace(record, certificates=new)))
@@ -96,7 +96,7 @@ def change(node: SingleNode, **certificates: list[Credential]) -> None:
 
 
 def let_count_until(node: SingleNode, until_us: int) -> None:
-    """Execute a block by which every certificate counts until then."""
+    """Executes a block that makes every certificate valid until the given time."""
     records = node.node.resources.records
     members = {record.node_id: member for member, record in node.genesis.nodes}
 
@@ -139,7 +139,7 @@ def test_a_removed_node_is_cut_off_within_a_second_open_streams_included(node):
         change(node, other_1_1=both["other_1_1"])
         assert stream.end() == "PEER_UNKNOWN"
         took_s.append(time.monotonic() - before)
-    assert min(took_s) < 1  # the machine may stand still for a second, but not every time
+    assert min(took_s) < 1  # the machine may stall for a second, but not every time
     # Soon it cannot even connect again; the other goes on undisturbed.
     assert_cut_off(node, node.held[NodeId(HONEST)], HONEST)
     change(node)
@@ -177,9 +177,9 @@ def test_certificates_that_change_in_a_burst_are_one_change_for_the_port(node):
 
     async def execute_all() -> None:
         for certificate in (*(bytes([each]) for each in range(50)), last.certificate):
-            shown = (NodeCertificate(certificate, 1),)
+            recorded = (NodeCertificate(certificate, 1),)
             changed = [
-                (member, replace(each, certificates=shown) if each.node_id == HONEST else each)
+                (member, replace(each, certificates=recorded) if each.node_id == HONEST else each)
                 for member, each in node.genesis.nodes
             ]
             records.executed(1_000, changed)
@@ -216,11 +216,13 @@ def test_one_that_names_another_node_than_its_record_is_trusted_by_nobody(node):
 
 
 def test_no_node_is_dialled_by_a_certificate_that_names_another(node):
-    """The other would be dialled twice, and takes one stream of each node."""
+    """The other node would be dialled twice, and accepts only one stream from each node."""
     copied = node.held[NodeId(HONEST)]
     change(node, other_0_1=[copied], other_1_1=[copied])
-    ways = {node_id: len(each.endpoints) for node_id, each in diallings(node.node.resources)}
-    assert ways == {HONEST: 1, OTHER: 0}
+    endpoint_counts = {
+        node_id: len(each.endpoints) for node_id, each in diallings(node.node.resources)
+    }
+    assert endpoint_counts == {HONEST: 1, OTHER: 0}
 
 
 def test_nobody_without_a_certificate_gets_through(node):
@@ -242,23 +244,23 @@ def test_nobody_gets_through_in_plaintext(node):
 
 
 def test_what_keeps_a_node_out_is_found_out_from_its_side(node):
-    shown = node.held[node.node_id].certificate
+    presented = node.held[node.node_id].certificate
     mine = node.held[NodeId(HONEST)]
 
     def whose(der: bytes) -> str:
-        return {shown: "the node's", mine.certificate: "mine"}.get(der, "nobody's")
+        return {presented: "the node's", mine.certificate: "mine"}.get(der, "nobody's")
 
-    def found(expected: bytes | None, own: Credential) -> str:
+    def diagnosis_of(expected: bytes | None, own: Credential) -> str:
         certificates = None if expected is None else [expected]
         mistake = asyncio.run(diagnose(node.peer_address, certificates, whose, own))
         return "" if mistake is None else f"{mistake.code} {mistake.detail}"
 
-    assert found(shown, mine) == ""
-    assert found(None, mine).startswith("TLS_REQUIRED")
+    assert diagnosis_of(presented, mine) == ""
+    assert diagnosis_of(None, mine).startswith("TLS_REQUIRED")
     other = credential(node.node_id)
-    assert found(other.certificate, mine) == (
+    assert diagnosis_of(other.certificate, mine) == (
         f"CERTIFICATE_MISMATCH {node.peer_address} shows the node's instead of nobody's"
     )
-    assert found(shown, other) == (
+    assert diagnosis_of(presented, other) == (
         f"CERTIFICATE_REFUSED {node.peer_address} does not take nobody's"
     )

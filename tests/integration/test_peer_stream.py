@@ -1,4 +1,4 @@
-"""What a peer stream must say of itself, and what happens to one that lies."""
+"""A peer stream must identify itself, and one that lies is closed."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -60,7 +60,7 @@ def vote_request(node: SingleNode, sender: str, recipient: str | None = None) ->
 
 
 def refusal(node: SingleNode, *requests: ExchangeRequest) -> str:
-    """The code a stream of these is closed with."""
+    """Returns the code with which a stream of these requests is closed."""
     with pytest.raises(grpc.RpcError) as refused:
         list(PeerServiceStub(node.peer_channel).Exchange(iter(requests), timeout=10))
     return code_of(refused.value)

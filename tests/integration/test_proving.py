@@ -1,4 +1,4 @@
-"""A real node proves what it holds, and refuses by name what is not so or not kept."""
+"""A real node proves its data, and refuses false or pruned claims with specific errors."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -37,7 +37,7 @@ def with_ledger(node: SingleNode, work: Callable[[Ledger], Awaitable[None]]) -> 
 
 
 async def filled(ledger: Ledger) -> tuple[int, int]:
-    """Two twins with a few updates; the heights of the last update and of a later block."""
+    """Writes two twins with some updates; returns the heights of the last one and a later block."""
     created = [
         op.create_twin("tank-1"),
         op.create_twin("pump-7", op.changes_of({"flow": 1.0, "label": "P7"})),

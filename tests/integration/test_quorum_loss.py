@@ -19,12 +19,12 @@ from twinledger.devnet.process import PROGRAM, NodeProcess
 
 MEMBERS: Final = ("utility", "maintenance", "sensors", "regulator")
 BRINGING: Final = MEMBERS[:3]
-"""Who brings a fresh node to the recovery; the others bring theirs later."""
+"""The members that bring a fresh node to the recovery; the others bring theirs later."""
 WITHIN_S: Final = 90.0
 
 
 def attempt(*arguments: object, text: str | None = None) -> Result:
-    """A command as it is typed, in this process."""
+    """Runs a command in this process."""
     return CliRunner().invoke(root, [*map(str, arguments), "--json"], input=text)
 
 
@@ -52,7 +52,7 @@ def devnet(tmp_path: Path) -> Iterator[Path]:
 
 @pytest.fixture
 def fresh(tmp_path: Path) -> Iterator[dict[str, NodeProcess]]:
-    """The members' fresh nodes; they end with the test."""
+    """The members' fresh nodes, which are stopped after the test."""
     nodes = {member: NodeProcess(tmp_path / member) for member in MEMBERS}
     yield nodes
     for node in nodes.values():
@@ -78,7 +78,7 @@ def versions(*where: object) -> list[int]:
 
 
 def certified(config: Path, *where: object) -> int:
-    """The height that a node has a certificate of."""
+    """Returns a node's certified height."""
     return int(run("node", "status", "--config", config, *where)["certified_height"])
 
 
@@ -90,38 +90,38 @@ def until(holds: Callable[[], bool], what: str) -> None:
 
 
 def until_all_agree(profile: Path, folder: Path, members: tuple[str, ...] = BRINGING) -> None:
-    """Wait until every fresh node of these has executed and certified the same."""
+    """Waits until these members' fresh nodes have executed and certified the same."""
     deadline = time.monotonic() + WITHIN_S
     while True:
-        shown = [
+        results = [
             attempt(
                 "node", "status", "--config", folder / member / "node.toml", "--profile", profile
             )
             for member in members
         ]
-        found = [json.loads(each.stdout) for each in shown if each.exit_code == 0]
-        heads = {(each["applied_height"], each["head"]) for each in found}
-        certified = {each["certified_height"] for each in found}
-        if len(found) == len(members) and len(heads) == 1:
+        statuses = [json.loads(each.stdout) for each in results if each.exit_code == 0]
+        heads = {(each["applied_height"], each["head"]) for each in statuses}
+        certified = {each["certified_height"] for each in statuses}
+        if len(statuses) == len(members) and len(heads) == 1:
             ((height, _),) = heads
             if certified == {height}:
                 return
-        assert time.monotonic() < deadline, [each.output for each in shown]
+        assert time.monotonic() < deadline, [each.output for each in results]
         time.sleep(0.2)
 
 
 @dataclass(frozen=True)
 class Loss:
-    """What is left after three of four nodes burnt.
+    """The remains after three of four nodes were destroyed.
 
     Attributes:
-        survivor: The folder of the node that is left, which had stopped before.
-        behind: The data of another one as it was long before.
-        held: The last height that the survivor has a certificate of, at least.
+        survivor: The folder of the remaining node, which had stopped earlier.
+        behind: A much older copy of another node's data.
+        held: A lower bound of the survivor's certified height.
         early: A receipt of that height.
         late: A receipt that the three certified after the survivor stopped.
-        reader_before: The profile of a client that read last when `early` was the newest.
-        reader_after: The same of one that read `late`.
+        reader_before: The profile of a client that last read when `early` was the newest.
+        reader_after: The profile of a client that read `late`.
     """
 
     survivor: Path
@@ -134,7 +134,7 @@ class Loss:
 
 
 def has_read(profile: Path, devnet: Path) -> Path:
-    """Make the profile of a client, which keeps the head that it has read by beside it."""
+    """Creates the profile of a client that has read once, with its trusted head beside it."""
     key = devnet / "keys" / "utility.admin.key"
     replace(Profile.load(devnet / "profile.toml"), key=key).save(profile)
     run("twin", "get", "pump-7", "--profile", profile)
@@ -142,17 +142,17 @@ def has_read(profile: Path, devnet: Path) -> Path:
 
 
 def kept_by(profile: Path) -> Path:
-    """The file of the head that a client keeps."""
+    """Returns a client's head file."""
     return profile.with_name(f"{profile.name}.head")
 
 
 def height_of(profile: Path) -> int:
-    """The height that a client has read by."""
+    """Returns the height of a client's trusted head."""
     return TrustedHead.load(kept_by(profile)).size - 1
 
 
 def readers_go_on(loss: Loss, recovery: Path, chain: str, key: Path) -> None:
-    """Who had read up to the fork follows; who had read more is told, and can prove it."""
+    """Checks that a reader up to the fork follows, and one beyond it is notified with a proof."""
     for profile in (loss.reader_before, loss.reader_after):
         profile.unlink()
         run("consortium", "recover", "profile", recovery, "--out", profile, "--key", key)
@@ -167,7 +167,7 @@ def readers_go_on(loss: Loss, recovery: Path, chain: str, key: Path) -> None:
 
 
 def lose_the_quorum(devnet: Path, tmp_path: Path, chain: str) -> Loss:
-    """Kill nodes one after the other under load, and destroy three of them."""
+    """Kills nodes one after the other under load, and destroys three of them."""
     where, survivor = ("--devnet", devnet), devnet / "nodes" / "utility-1"
     run("twin", "create", "pump-7", "flow=0.0", *where)
     run("devnet", "kill", "sensors-1", "--dir", devnet)
@@ -193,7 +193,7 @@ def lose_the_quorum(devnet: Path, tmp_path: Path, chain: str) -> Loss:
 
 
 def make_join(member: str, keys: Path, tmp_path: Path) -> Path:
-    """A member's fresh node, signed by the admin that it has: the join file."""
+    """Returns the join file of a member's fresh node, signed by its existing admin."""
     run(
         *("consortium", "join", "init", tmp_path / member),
         *("--member", member, "--node", f"{member}-2"),
@@ -204,11 +204,11 @@ def make_join(member: str, keys: Path, tmp_path: Path) -> Path:
 
 
 def drafted(loss: Loss, keys: Path, tmp_path: Path) -> Path:
-    """The unsigned recovery: the survivor's statement, and the fresh nodes that are brought."""
+    """Returns the unsigned recovery, with the survivor's statement and the fresh nodes."""
     statement, recovery = tmp_path / "utility-1.statement", tmp_path / "recovery.json"
     config = ("--config", loss.survivor / "node.toml")
-    said = run("consortium", "recover", "statement", *config, "--out", statement)
-    assert said["certified"]["size"] > loss.held
+    output = run("consortium", "recover", "statement", *config, "--out", statement)
+    assert output["certified"]["size"] > loss.held
     joins: list[object] = []
     for member in BRINGING:
         joins += ["--join", make_join(member, keys, tmp_path)]
@@ -217,7 +217,7 @@ def drafted(loss: Loss, keys: Path, tmp_path: Path) -> Path:
 
 
 def sign_and_apply(loss: Loss, recovery: Path, devnet: Path, tmp_path: Path) -> int:
-    """A quorum signs and who brings a node applies the file; return the height of the fork."""
+    """Has a quorum sign the file and the fresh nodes apply it; returns the height of the fork."""
     apply = ("consortium", "recover", "apply", recovery, "--genesis", devnet / "genesis.json")
     own = ("--dir", tmp_path / "utility", "--data", loss.survivor / "data")
     sign = ("consortium", "recover", "sign", recovery, "--identity")
@@ -237,7 +237,7 @@ def sign_and_apply(loss: Loss, recovery: Path, devnet: Path, tmp_path: Path) -> 
 
 
 def bring_later(process: NodeProcess, devnet: Path, tmp_path: Path, recovery: Path) -> None:
-    """The member that brought no node gives itself one, by its admin alone, and starts it."""
+    """Adds and starts a node for the member that brought none, without a vote."""
     join_file = make_join("regulator", devnet / "keys", tmp_path)
     key = devnet / "keys" / "regulator.admin.key"
     own = tmp_path / "regulator.toml"
@@ -254,9 +254,9 @@ def bring_later(process: NodeProcess, devnet: Path, tmp_path: Path, recovery: Pa
 
 
 def votes(profile: Path) -> list[bool]:
-    """Of each member's node, whether it votes."""
-    shown = run("consortium", "show", "--profile", profile)
-    return [node["voter"] for member in shown["members"] for node in member["nodes"]]
+    """Returns whether each member's node votes."""
+    output = run("consortium", "show", "--profile", profile)
+    return [node["voter"] for member in output["members"] for node in member["nodes"]]
 
 
 def test_three_of_four_nodes_are_destroyed_and_the_members_go_on(

@@ -1,6 +1,6 @@
-"""A member whose only node lost its disk replaces it, and moves it, by its admin alone, under load.
+"""A member whose only node lost its disk replaces it and moves it, under load and without a vote.
 
-The commands are those of docs/operations/replace.md, as they stand there.
+The commands are those of docs/operations/replace.md, exactly as written.
 """
 
 import asyncio
@@ -75,7 +75,7 @@ async def story(devnet: Devnet, terminal: Terminal) -> None:
 
 
 async def voting(ledger: Ledger, layout: Layout, name: str) -> None:
-    """Wait until a node votes, and have the devnet's profile say where it is."""
+    """Waits until a node votes, and updates the devnet's profile with its address."""
     deadline = time.monotonic() + WITHIN_S
     while True:
         now = await ledger.consortium(timeout_seconds=WITHIN_S)
@@ -87,15 +87,15 @@ async def voting(ledger: Ledger, layout: Layout, name: str) -> None:
 
 
 async def address_of(ledger: Ledger, layout: Layout) -> str:
-    """Where the ledger says that the new node is; the profile learns it too."""
+    """Returns the new node's address on the ledger, and updates the profile."""
     now = await ledger.consortium(timeout_seconds=WITHIN_S)
     layout.profile.with_nodes(now.trusted_nodes, now.height).save(profile_path(layout.path))
-    (found,) = (n for _, n in now.consortium.nodes if n.node_id == NEW)
-    return found.client_address
+    (record,) = (n for _, n in now.consortium.nodes if n.node_id == NEW)
+    return record.client_address
 
 
 async def reached(layout: Layout, address: str, height: int) -> None:
-    """Wait until the node at an address has executed a height."""
+    """Waits until the node at an address has executed a height."""
     deadline = time.monotonic() + WITHIN_S
     async with connect(
         address,

@@ -38,18 +38,18 @@ def all_nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
 
 @pytest.fixture
 def devnet(all_nodes: Devnet) -> Devnet:
-    """All of them up, whatever an earlier test left."""
+    """The devnet with all nodes up, whatever an earlier test left."""
     asyncio.run(all_nodes.up())
     return all_nodes
 
 
 async def twinledger(*arguments: str | Path) -> Any:
-    """Run a command beside what this loop does."""
+    """Runs a command without blocking this loop."""
     return await asyncio.to_thread(answer, *arguments)
 
 
 async def new_keys_of_all_members(layout: Layout, ledger: Ledger) -> None:
-    """Witness and log keys of every node, the admin key of every member."""
+    """Rotates the witness and log keys of every node, and the admin key of every member."""
     before = (await ledger.consortium()).consortium
     for node in layout.nodes:
         settings, connection = of_operator(layout, node)
@@ -74,7 +74,7 @@ async def new_keys_of_all_members(layout: Layout, ledger: Ledger) -> None:
 
 
 def of_operator(layout: Layout, node: NodeEntry) -> tuple[Configuration, Connection]:
-    """What `node rotate-key` works with: the node's settings, and a connection of its admin's."""
+    """Returns the inputs of `node rotate-key`: the node's settings and its admin's connection."""
     config = layout.node_folder(node) / "node.toml"
     target = find_target(layout.path, f"{node.member}/admin", None)
     return load(config), Connection(target, timeout_seconds=120)
@@ -110,7 +110,7 @@ def test_every_node_and_member_gets_new_keys_under_load_without_a_failed_call(de
 
 
 async def rotate_all_under_load(layout: Layout) -> None:
-    shown: set[object] = set()
+    presented: set[object] = set()
     first = layout.profile
     writer = Identity.generate("utility/writer")
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
@@ -132,16 +132,16 @@ async def rotate_all_under_load(layout: Layout) -> None:
                     drop_old=False,
                 )
                 assert done.presented is True
-                shown.add(done.certificate)
+                presented.add(done.certificate)
         written = await writing.end()
         # All members cosign with keys that none of them had before.
         await ledger.submit(op.create_twin("certified"), certified=True, timeout_seconds=WITHIN_S)
         twin = await ledger.twins.get("busy")
         assert [p.value for p in twin.properties] == [written]
         assert written > 0
-    assert len(shown) == 8
+    assert len(presented) == 8
     await same_head(layout)
-    # What a client knew in the beginning counts no more; the devnet's own profile went along.
+    # A client's original profile is no longer valid; the devnet's own profile was updated.
     with pytest.raises(LedgerError) as refused:
         async with connect(profile=first, timeout_seconds=WITHIN_S):
             pytest.fail("it connected")
@@ -161,9 +161,9 @@ async def come_back(devnet: Devnet, layout: Layout) -> None:
     process.kill()
     for node in layout.nodes[:3]:
         await rotate(layout, node, "--drop-old")
-    said = process.log.stat().st_size
+    log_offset = process.log.stat().st_size
     process.start()
-    await until_its_log_says(layout, away, "CERTIFICATE_MISMATCH", after=said)
+    await until_its_log_says(layout, away, "CERTIFICATE_MISMATCH", after=log_offset)
     process.kill()
     config = layout.node_folder(away) / "node.toml"
     command = (sys.executable, "-m", "twinledger.cli", "node", "run", "--config", str(config))
@@ -175,7 +175,7 @@ async def come_back(devnet: Devnet, layout: Layout) -> None:
     finally:
         returned.terminate()
         await returned.wait()
-    # It has heard of everything by now and needs the file no more.
+    # It has caught up by now, and no longer needs the file.
     process.start()
     await same_head(layout)
 
@@ -215,11 +215,11 @@ async def renew(layout: Layout) -> None:
 
 
 async def certificates_of(layout: Layout, node: NodeEntry) -> dict[str, int]:
-    """The certificates of a node's record, and until when each counts, microseconds since 1970."""
-    told = await twinledger("consortium", "show", "--devnet", layout.path)
-    (member,) = (each for each in told["members"] if each["name"] == node.member)
-    found = member["nodes"][0]["certificates"]
-    return {each["fingerprint"]: each["valid_until_us"] for each in found}
+    """Returns the certificates of a node's record, each with its expiry in Unix microseconds."""
+    output = await twinledger("consortium", "show", "--devnet", layout.path)
+    (member,) = (each for each in output["members"] if each["name"] == node.member)
+    recorded = member["nodes"][0]["certificates"]
+    return {each["fingerprint"]: each["valid_until_us"] for each in recorded}
 
 
 def test_members_that_record_strange_certificates_end_no_node_of_the_others(devnet):

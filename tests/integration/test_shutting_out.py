@@ -47,7 +47,7 @@ def test_the_others_order_without_a_member_that_they_shut_out_and_remove_it(
 async def story(layout: Layout) -> None:
     *others, harmful = layout.nodes
     accounts = Accounts()
-    # So that the others must also elect another.
+    # So that the others must also elect a new leader.
     await make_leader(layout, harmful.name)
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
         async with load(ledger, accounts, CALLS, think_s=THINK_S):
@@ -82,7 +82,7 @@ async def status(layout: Layout, node: NodeEntry) -> Any:
 
 
 async def says_why_it_is_alone(layout: Layout, harmful: NodeEntry, others: list[NodeEntry]) -> None:
-    """Wait until the operator of the node that is shut out sees who did it."""
+    """Waits until the shut-out node's status names the nodes that shut it out."""
     deadline = time.monotonic() + WITHIN_S
     wanted = [f"{node.name} neither hears nor calls {harmful.name}" for node in others]
     while True:
@@ -94,7 +94,7 @@ async def says_why_it_is_alone(layout: Layout, harmful: NodeEntry, others: list[
 
 
 async def forgotten_by(layout: Layout, others: list[NodeEntry]) -> None:
-    """Wait until its node orders no more, which ends the shutting out."""
+    """Waits until its node no longer orders, which ends the shut-out."""
     deadline = time.monotonic() + WITHIN_S
     for node in others:
         while (await status(layout, node))["shut_out"]:

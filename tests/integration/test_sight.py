@@ -1,4 +1,4 @@
-"""What a device and an operator of another member see of twins, by what policies give them."""
+"""Visibility: policies decide what a device and another member's operator see of twins."""
 
 import time
 from collections.abc import Iterator
@@ -27,7 +27,7 @@ pb = twin_service_pb2
 
 @dataclass(frozen=True)
 class World:
-    """A node; a device of the owner, which by default reads all of its twins."""
+    """A node, and a device of the owner, which by default reads all of the owner's twins."""
 
     node: SingleNode
     device: Signer
@@ -41,7 +41,7 @@ class World:
         return TwinServiceStub(self.node.channel)
 
     def commit(self, *operations: Operation) -> int:
-        """Commits as the admin; the height."""
+        """Commits as the admin, and returns the height."""
         status = self.node.submit(self.node.transaction(*operations))
         assert status.receipt.outcome == "COMMITTED"
         return status.receipt.height
@@ -96,22 +96,22 @@ def test_a_page_of_twins_never_ends_at_one_that_is_hidden(
     world: World, monkeypatch: pytest.MonkeyPatch, hidden: str
 ):
     prefix = f"list-{hidden}-"
-    shown = [f"{prefix}{name}" for name in ("aa", "bb", "cc")]
+    visible = [f"{prefix}{name}" for name in ("aa", "bb", "cc")]
     secrets = [f"{prefix}{hidden}{number}" for number in range(8)]
-    world.commit(*(create(twin) for twin in [*shown, *secrets]))
+    world.commit(*(create(twin) for twin in [*visible, *secrets]))
     world.commit(*(world.hide(twin) for twin in secrets))
-    # One page looks at so few that it may end anywhere.
+    # A page scans so few twins that it may end anywhere.
     monkeypatch.setattr("twinledger.node.services.twin_service._LIST_SCAN", 2)
-    told, after = list[str](), ""
+    listed_ids, after = list[str](), ""
     for _ in range(20):
         request = pb.ListTwinsRequest(prefix=prefix, page_size=1, after_id=after)
         page = world.seen.ListTwins(request, timeout=60)
-        told += [twin.twin_id for twin in page.twins]
+        listed_ids += [twin.twin_id for twin in page.twins]
         after = page.next_after_id
         assert after not in secrets
         if not after:
             break
-    assert told == shown
+    assert listed_ids == visible
 
 
 def test_a_history_withholds_what_may_not_be_read(world: World):
@@ -131,7 +131,7 @@ def test_a_history_withholds_what_may_not_be_read(world: World):
     assert not second.origin.transaction_id
     assert second.origin.cursor.height == first.origin.cursor.height
     assert not third.withheld
-    # A rule that means the caller is shown to it.
+    # A rule that applies to the caller is disclosed to it.
     assert fourth.operation.put_access_rule.rule.path == "reported/price"
     assert [update.version for update in history.updates] == [1, 2, 3, 4]
 
@@ -143,7 +143,7 @@ def test_a_watch_leaves_out_what_may_not_be_read(world: World):
     )
     after = pb.Cursor(height=height, index=1 << 31)
     stream: Any = world.seen.Watch(pb.WatchRequest(after=after), timeout=60)
-    next(stream)  # what is left of that block: nothing
+    next(stream)  # the rest of that block, which is empty
     hidden = [update("d", set_("price", 3)), update("e", set_("x", 1))]
     world.commit(*hidden, update("d", set_("y", 1)))
     (update_seen,) = next(each for each in stream if each.updates).updates
@@ -177,7 +177,7 @@ def test_a_grant_ends_by_the_nodes_clock_while_no_block_comes(world: World):
             seen = [p.path for p in world.seen.GetTwin(request, timeout=60).twin.properties]
             break
     assert seen == ["x"]
-    time.sleep(max(0, ends_us / 1e6 - time.time()))  # the rule itself is a matter of time
+    time.sleep(max(0, ends_us / 1e6 - time.time()))  # the rule itself depends on time
     assert refusal(world.seen.GetTwin, request) == "TWIN_NOT_FOUND"
 
 
@@ -209,8 +209,8 @@ def test_the_deciding_rule_is_named(world: World):
     of_device = pb.ExplainAccessRequest(
         twin_id="l", identity="utility/device", path="reported/price"
     )
-    told = world.all.ExplainAccess(of_device, timeout=60)
-    assert told.decisions[0].ground == pb.GROUND_RULE
+    explanation = world.all.ExplainAccess(of_device, timeout=60)
+    assert explanation.decisions[0].ground == pb.GROUND_RULE
 
 
 def test_a_transactions_status_is_told_to_its_signers_member_and_auditors(world: World):

@@ -1,7 +1,7 @@
-"""After every change of who certifies the ledger is left alone, and serves whoever comes then.
+"""After each change of the witnesses the ledger stays idle, and must still serve new callers.
 
-A quiet ledger signs its newest head again and again. Nothing that a member does to its nodes, its
-keys or its seat may make such a head one that a new client or a restarted node refuses.
+An idle ledger keeps re-signing its newest head. No change that a member makes to its nodes, its
+keys or its seat may turn that head into one that a new client or a restarted node refuses.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ Story = Callable[[Membership], Awaitable[None]]
 
 
 def lived(path: Path, members: int, story: Story) -> None:
-    """Have a story happen to a devnet of its own."""
+    """Runs a story on a separate devnet."""
     running = [Devnet(create(path / "devnet", members, settings=SETTINGS))]
     try:
         asyncio.run(_live(running, story))
@@ -52,21 +52,21 @@ async def _live(running: list[Devnet], story: Story) -> None:
 
 
 async def all_certified(layout: Layout) -> None:
-    """Wait until every node has what the others have, certified."""
+    """Waits until all nodes have the same blocks, certified."""
     deadline = time.monotonic() + WITHIN_S
     while True:
-        found = [view.status for view in await view_nodes(layout)]
+        statuses = [view.status for view in await view_nodes(layout)]
         heights = {
-            h for s in found for h in ((s.applied_height, s.certified_height) if s else (0,))
+            h for s in statuses for h in ((s.applied_height, s.certified_height) if s else (0,))
         }
         if len(heights) == 1:
             return
-        assert time.monotonic() < deadline, f"not all certified: {found}"
+        assert time.monotonic() < deadline, f"not all certified: {statuses}"
         await asyncio.sleep(POLL_S)
 
 
 async def silence(layout: Layout) -> None:
-    """Write nothing until the newest head was signed anew, twice."""
+    """Writes nothing until the newest head has been re-signed twice."""
     await all_certified(layout)
     times = set[int]()
     deadline = time.monotonic() + WITHIN_S
@@ -79,7 +79,7 @@ async def silence(layout: Layout) -> None:
 
 
 async def check_serves(membership: Membership, restarted: NodeEntry) -> None:
-    """A node starts on what it has kept, and a new client reads and writes."""
+    """Checks that a node restarts from its stored data, and that a new client reads and writes."""
     devnet = membership.devnet
     await devnet.kill(restarted.name)
     await devnet.restart(restarted.name)
@@ -95,7 +95,7 @@ async def check_serves(membership: Membership, restarted: NodeEntry) -> None:
 
 
 async def rotate_witness(membership: Membership, entry: NodeEntry) -> None:
-    """As an operator does it."""
+    """Rotates a witness key as an operator would."""
     layout = membership.devnet.layout
     config = layout.node_folder(entry) / "node.toml"
     arguments = ("node", "rotate-key", "--config", config, "--devnet", layout.path, "--witness")
@@ -104,7 +104,7 @@ async def rotate_witness(membership: Membership, entry: NodeEntry) -> None:
 
 
 async def rotate_admin(membership: Membership, member: str, by: Identity | None = None) -> None:
-    """Another key for an admin: those who certify know who may endorse their next keys."""
+    """Rotates an admin key, which changes the witness set: it lists who may endorse keys."""
     layout = membership.devnet.layout
     admin = Identity.generate(f"{member}/admin")
     await membership.ledger.identities.rotate(
@@ -118,7 +118,7 @@ async def rotate_admin(membership: Membership, member: str, by: Identity | None 
 
 
 async def rotate_leaked_admin(membership: Membership, member: str) -> None:
-    """An admin's key was on a lost disk: a new admin changes it."""
+    """Has a new admin rotate the key of an admin whose key was on a lost disk."""
     layout, new = membership.devnet.layout, Identity.generate(f"{member}/{secrets.token_hex(4)}")
     async with connect(profile=layout.profile, identity=layout.identity(f"{member}/admin")) as own:
         await own.identities.admit(new.name, new.public_key, Role.ADMIN, key_proof=new.key_proof)
@@ -126,7 +126,7 @@ async def rotate_leaked_admin(membership: Membership, member: str) -> None:
 
 
 async def lose_disk(membership: Membership, entry: NodeEntry) -> None:
-    """Kill a node, and delete all that it stored and signed with."""
+    """Kills a node, and deletes its data and keys."""
     devnet = membership.devnet
     await devnet.kill(entry.name)
     for part in ("data", "keys"):
@@ -134,7 +134,7 @@ async def lose_disk(membership: Membership, entry: NodeEntry) -> None:
 
 
 async def every_change(membership: Membership) -> None:
-    """Each change of who certifies once, the ledger left alone after it."""
+    """Makes each kind of change of the witnesses once, with an idle period after each."""
     await membership.ledger.submit(op.create_twin("pump", [op.set_property("count", 0)]))
     first, second, third, fourth = membership.devnet.layout.nodes
 
@@ -162,7 +162,7 @@ def test_a_ledger_that_is_left_alone_after_any_change_serves_new_clients_and_res
 
 
 async def two_disks_of_five(membership: Membership) -> None:
-    """Ordering needs three of five and goes on; certifying needs four."""
+    """Loses two disks of five: ordering needs three nodes and continues; certifying needs four."""
     ledger = membership.ledger
     await ledger.submit(op.create_twin("pump", [op.set_property("count", 1)]), certified=True)
     lost = membership.devnet.layout.nodes[3:]
@@ -193,7 +193,7 @@ def test_two_lost_disks_of_five_are_replaced_and_everything_is_certified(tmp_pat
 
 
 async def one_lost_and_others_leave(membership: Membership) -> None:
-    """Of four, three are left: a healthy one is replaced, and then its member voted out."""
+    """With three of four left, replaces a healthy node and then votes its member out."""
     ledger = membership.ledger
     await ledger.submit(op.create_twin("pump", [op.set_property("count", 0)]), certified=True)
     third, fourth = membership.devnet.layout.nodes[2:]
@@ -202,7 +202,7 @@ async def one_lost_and_others_leave(membership: Membership) -> None:
     await ledger.submit(op.update_twin("pump", [op.set_property("count", 1)]))
     await membership.voting(new)
     membership.end(third)
-    # Three of four must certify the removal: only with the cosignature of the one that goes.
+    # Three of four must certify the removal, so the leaving node has to cosign.
     gone = await membership.remove(third.member)
     change = op.update_twin("pump", [op.set_property("count", 2)])
     await ledger.submit(change, certified=True, timeout_seconds=WITHIN_S)
@@ -218,7 +218,7 @@ def test_healthy_nodes_leave_while_another_is_lost_and_writes_go_on(tmp_path):
 
 
 async def one_of_two(membership: Membership) -> None:
-    """Both are needed for every step; the old node takes part until the new one can."""
+    """Replaces one node of two: the old one must take part until the new one can."""
     await membership.ledger.submit(op.create_twin("pump", [op.set_property("count", 0)]))
     old = membership.devnet.layout.nodes[1]
     (new,) = await membership.replace(old, suffix="2")
@@ -233,15 +233,15 @@ def test_a_consortium_of_two_replaces_a_node(tmp_path):
 
 
 async def wander(membership: Membership, chance: random.Random, steps: int) -> None:
-    """Changes in any order, each perhaps followed by silence, a restart and a new client."""
+    """Makes random changes, each perhaps followed by idling, a restart and a new client."""
     await membership.ledger.submit(op.create_twin("pump", [op.set_property("count", 0)]))
     founders = membership.devnet.layout.members
     for number in range(steps):
-        # The first member stays: as its admin this test reads and writes.
+        # The first member stays, because this test reads and writes as its admin.
         nodes = [node for node in membership.devnet.layout.nodes if node.member != founders[0]]
         kinds = ["witness", "admin", "replace", "admit" if len(nodes) < 5 else "remove"]
         kind = chance.choice([*kinds, "remove"] if len(nodes) > 3 else kinds)
-        # Of newcomers the devnet's own file does not know, from which the command finds its admin.
+        # The command finds its admin in the devnet's own file, which does not list newcomers.
         fit = [node for node in nodes if node.member in founders or kind != "witness"]
         if not fit:
             continue

@@ -18,10 +18,10 @@ from twinledger.ledger.roles import Role
 from twinledger.node.calls.methods import TRANSACTIONS
 
 REQUESTS: Final = 100
-"""Of the largest size; the port has room for so many."""
+"""The port has room for this many requests of the largest size."""
 DEVICES: Final = 3
 CALLS: Final = 50
-"""Of each device. None has more open than it may."""
+"""The calls of each device, which are within its own limit."""
 
 
 def test_an_admin_revokes_its_devices_whatever_they_have_open(
@@ -37,7 +37,7 @@ def test_an_admin_revokes_its_devices_whatever_they_have_open(
 
 
 async def attack(node: SingleNode, devices: list[Identity]) -> list[Code]:
-    """Return how the devices' calls ended."""
+    """Returns the codes with which the devices' calls ended."""
     certificate = node.held[node.node_id].certificate
     async with open_channel(node.client_address, certificate) as bare:
         calls = [
@@ -45,7 +45,7 @@ async def attack(node: SingleNode, devices: list[Identity]) -> list[Code]:
             for device in devices
             for _ in range(CALLS)
         ]
-        # The first is refused once the others have taken all that they can.
+        # The first call is refused once the others have used up their share.
         await asyncio.wait(calls, return_when=asyncio.FIRST_COMPLETED)
         revoked = node.transaction(*(revoke(device.name) for device in devices))
         assert await asyncio.to_thread(node.outcome, revoked) == "COMMITTED"
@@ -53,7 +53,7 @@ async def attack(node: SingleNode, devices: list[Identity]) -> list[Code]:
 
 
 async def silent_call(node: SingleNode, device: Identity, bare: grpc.aio.Channel) -> Code:
-    """Open a stream of requests, send none, and return the code with which the node ends it."""
+    """Opens a request stream, sends nothing, and returns the code with which the node ends it."""
     channel: Any = calling_as(device, node.genesis.chain_id, node.node_id, bare)  # type: ignore[arg-type]
     stream = channel.stream_stream("/twinledger.v1.LedgerService/SubmitStream", None, None)()
     try:

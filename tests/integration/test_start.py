@@ -19,7 +19,7 @@ EX_DATAERR, EX_CONFIG = 65, 78
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    """A node's folder, as it was made."""
+    """A newly created node folder."""
     SingleNode(tmp_path).discard()
     return tmp_path
 

@@ -1,4 +1,4 @@
-"""A node that is new, or far behind, comes on by a snapshot, and is then as good as the others."""
+"""A node that is new or far behind catches up from a snapshot, and then serves like the others."""
 
 import asyncio
 import shutil
@@ -35,7 +35,7 @@ EVERY = 500
 
 @dataclass
 class Runner:
-    """One node in this process, opened again whenever it asks for that."""
+    """One node in this process, reopened whenever it requests that."""
 
     folder: Path
     node: Node | None = None
@@ -81,7 +81,7 @@ async def eventually(holds: Callable[[], bool], seconds: float = 90) -> None:
 
 
 def member_with_keys(path: Path, name: str) -> Member:
-    """A member whose node has its keys in its folder."""
+    """Returns a member whose node has its keys in its folder."""
     path.mkdir()
     node_id = NodeId(f"{name}-1")
     keys = NodeKeys.create(path / "keys", f"{name}/{node_id}")
@@ -91,7 +91,7 @@ def member_with_keys(path: Path, name: str) -> Member:
 
 
 def folder_for(path: Path, name: str, chain: Chain, members: list[Member], extra: str) -> Runner:
-    """A node's folder with nothing in it yet."""
+    """Creates an empty node folder, and returns its runner."""
     record = next(m for m in members if m.name == name).nodes[0]
     (path / "genesis.json").write_bytes(chain.genesis.raw)
     (path / "node.toml").write_text(
@@ -104,7 +104,7 @@ def folder_for(path: Path, name: str, chain: Chain, members: list[Member], extra
 
 
 def with_the_chain_of(runner: Runner, chain: Path) -> Runner:
-    """As if this node had been there all the time."""
+    """Gives a node the chain, as if it had been running all along."""
     for name in ("log", "chain"):
         shutil.rmtree(runner.folder / "data" / name)
         shutil.copytree(chain / name, runner.folder / "data" / name)
@@ -135,7 +135,7 @@ async def consortium(
 
 
 async def synced(late: Runner, others: list[Runner]) -> None:
-    """Start a node once all others offer a snapshot: a leader without one sends its whole log."""
+    """Starts a node once all others offer a snapshot: a leader without one sends its whole log."""
     await eventually(lambda: all(r.live.resources.stores.log.first_index() > 1 for r in others))
     await late.start()
     await eventually(lambda: late.lives == 2, 240)
@@ -143,7 +143,7 @@ async def synced(late: Runner, others: list[Runner]) -> None:
 
 
 def check_proofs(late: Runner, other: Runner) -> None:
-    """At a common height, everything that is proven is proven alike, byte for byte."""
+    """Checks that at a common height both nodes give the same proofs, byte for byte."""
     chains = [runner.live.resources.stores.chain for runner in (late, other)]
     height = min(runner.height for runner in (late, other))
     here, there = (ChainProofs(chain) for chain in chains)
@@ -170,13 +170,13 @@ async def story_of_a_new_node(tmp_path: Path, blocks: int) -> None:
 
 
 async def serves(late: Runner, chain: Chain, oldest: int) -> None:
-    """It takes a transaction, knows the old ones, and says what it does not have."""
+    """Checks that it accepts a transaction, knows the old ones, and reports pruned data."""
     await asyncio.to_thread(check_service, late.live.resources, chain, oldest)
 
 
 def check_service(resources: Resources, chain: Chain, oldest: int) -> None:
-    shown = resources.keys.transports[0].certificate
-    with channel(resources.configuration.listen.client, shown) as bare:
+    presented = resources.keys.transports[0].certificate
+    with channel(resources.configuration.listen.client, presented) as bare:
         admin = Identity(ADMIN.identity, ADMIN.key)
         node_id = resources.folder.node_id
         ledger = LedgerServiceStub(calling_as(admin, chain.genesis.chain_id, node_id, bare))
@@ -192,8 +192,8 @@ def check_service(resources: Resources, chain: Chain, oldest: int) -> None:
         with pytest.raises(grpc.RpcError) as raised:
             ledger.GetBlock(pb.GetBlockRequest(height=5), timeout=60)
         assert code_of(raised.value) == "PRUNED"
-        found = ledger.GetBlock(pb.GetBlockRequest(height=oldest), timeout=60)
-        assert found.block.header
+        response = ledger.GetBlock(pb.GetBlockRequest(height=oldest), timeout=60)
+        assert response.block.header
 
 
 def test_a_new_node_joins_by_a_snapshot_and_proves_what_the_others_prove(tmp_path: Path) -> None:

@@ -1,7 +1,8 @@
 """Every method of every service of both ports, called by every kind of caller.
 
 The methods come from the services that the node itself registered, so that a new one cannot be
-forgotten. Each is called with an empty request; what counts is whether the door let the caller in.
+forgotten. Each is called with an empty request; the test checks only whether authentication
+admitted the caller.
 """
 
 import time
@@ -86,7 +87,7 @@ class World:
         )
 
     def outcome(self, path: str, metadata: Metadata, seconds: float = 30) -> str:
-        """LET_IN, or the code by which a call was turned away at the door."""
+        """Returns LET_IN, or the code with which authentication refused the call."""
         call: Any = self.node.bare_channel.stream_stream(path, None, None)
         try:
             for _ in call(iter([b""]), metadata=metadata, timeout=seconds):
@@ -211,24 +212,24 @@ def test_every_service_of_the_client_port_is_walked(world: World):
 
 
 def test_every_method_tells_only_whom_it_is_meant_for(world: World, peer: SingleNode):
-    """Walks all methods of both ports by all kinds of callers, and prints the table (pytest -s)."""
+    """Calls all methods of both ports as all kinds of caller, and prints a table (pytest -s)."""
     wanted = {**wanted_of_clients(), **wanted_of_peers()}
-    told = {name: told_by(world, method) for name, method in PATHS.items()}
+    outcomes = {name: outcomes_of(world, method) for name, method in PATHS.items()}
     for method in PEER_METHODS:
-        told[f"PeerService.{method.name}"] = {
+        outcomes[f"PeerService.{method.name}"] = {
             kind: call_peer(peer, method, kind) for kind in PEER_CALLERS
         }
-    print_table({name: told[name] for name in PATHS})
-    print_table({name: told[name] for name in told if name not in PATHS})
-    assert told == wanted
+    print_table({name: outcomes[name] for name in PATHS})
+    print_table({name: outcomes[name] for name in outcomes if name not in PATHS})
+    assert outcomes == wanted
 
 
-def told_by(world: World, method: MethodDescriptor) -> dict[str, str]:
+def outcomes_of(world: World, method: MethodDescriptor) -> dict[str, str]:
     path = f"/{method.containing_service.full_name}/{method.name}"
     strangers = {
         kind: world.outcome(path, make(world, path)) for kind, (make, _) in CALLERS.items()
     }
-    # A watch that lets its caller in says nothing until there is news.
+    # An admitted watch stays silent until there is an update.
     seconds = 1 if method.name == "Watch" else 30
     roles = {
         role.name.lower(): world.outcome(
@@ -255,12 +256,12 @@ def wanted_of_peers() -> dict[str, dict[str, str]]:
     return {f"PeerService.{method.name}": PEER_CALLERS for method in PEER_METHODS}
 
 
-def print_table(told: dict[str, dict[str, str]]) -> None:
-    """A row for each method; what most of the callers of a column are told is said in its head."""
+def print_table(outcomes: dict[str, dict[str, str]]) -> None:
+    """Prints a row for each method; a column's most common outcome is in its header."""
     rows = {
-        name: [short(outcome) for outcome in by_kind.values()] for name, by_kind in told.items()
+        name: [short(outcome) for outcome in by_kind.values()] for name, by_kind in outcomes.items()
     }
-    heads = list(next(iter(told.values())))
+    heads = list(next(iter(outcomes.values())))
     width = max(map(len, rows))
     print()
     for number, head in enumerate(heads):
@@ -285,7 +286,7 @@ PEER_CALLERS = {
 
 
 def call_peer(peer: SingleNode, method: MethodDescriptor, kind: str) -> str:
-    """What a call at the peer port earns, with a greeting and little else."""
+    """Returns the outcome of a call at the peer port that has little more than a greeting."""
     honest, third = (name for name in peer.held if name != peer.node_id)
     own = {"no certificate": None, "a certificate that no record names": credential(honest)}
     claimed = {
@@ -297,9 +298,9 @@ def call_peer(peer: SingleNode, method: MethodDescriptor, kind: str) -> str:
     request.hello.CopyFrom(greeting)  # type: ignore[attr-defined]
     if isinstance(request, FetchSnapshotRequest):
         request.snapshot_id = bytes(32)
-    shown = peer.held[peer.node_id].certificate
+    presented = peer.held[peer.node_id].certificate
     path = f"/{method.containing_service.full_name}/{method.name}"
-    with channel(peer.peer_address, shown, own.get(kind, peer.held[honest])) as opened:
+    with channel(peer.peer_address, presented, own.get(kind, peer.held[honest])) as opened:
         call: Any = opened.stream_stream(path, None, None)
         try:
             for _ in call(iter([request.SerializeToString()]), timeout=30):
@@ -327,7 +328,7 @@ def test_only_the_call_that_tells_the_chain_is_open_to_who_does_not_know_it(worl
 
 
 def admitted(world: World, name: str) -> Signer:
-    """A new device, whose key is the ledger's."""
+    """Returns a new device whose key is registered on the ledger."""
     world.node.take_writes()
     signer = Signer(IdentityName(f"utility/{name}"), SigningKey.generate())
     raw = world.node.transaction(admit(signer.identity, signer.key.public_key, Role.DEVICE))

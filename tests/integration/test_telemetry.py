@@ -34,7 +34,7 @@ BATCH = 500
 ROOM = 5_000
 
 Reading = tuple[int, float]
-"""When it was measured, microseconds since 1970, and the temperature."""
+"""The time of measurement in microseconds since 1970, and the temperature."""
 
 
 def readings() -> list[Reading]:
@@ -63,7 +63,7 @@ def test_every_reading_of_a_machine_comes_back_as_it_went_in(tmp_path, count):
     sent = everything[:count]
     with SingleNode(tmp_path) as node:
         device = admit_device(node)
-        # One identity may have so many waiting at once; whoever sends faster is refused some.
+        # One identity may have only ROOM transactions pending; further ones are refused.
         parts = [sent[start : start + ROOM] for start in range(0, len(sent), ROOM)]
         assert sum(stream(node, device, part) for part in parts) == len(sent)
         assert list(history(node)) == sent
@@ -87,7 +87,7 @@ def admit_device(node: SingleNode) -> Signer:
 
 
 def stream(node: SingleNode, device: Signer, sent: list[Reading]) -> int:
-    """Send all readings in order; return how many were committed."""
+    """Sends all readings in order, and returns how many were committed."""
 
     def requests() -> Iterator[SubmitStreamRequest]:
         for batch in cut(sent):
@@ -109,7 +109,7 @@ def cut(sent: list[Reading]) -> Iterator[list[Reading]]:
 
 
 def history(node: SingleNode) -> Iterator[Reading]:
-    """Read the machine's whole history, a page at a time; its creation is left out."""
+    """Reads the machine's whole history except its creation, a page at a time."""
     twins, version = TwinServiceStub(node.channel), 1
     while True:
         request = GetHistoryRequest(twin_id=MACHINE, after_version=version, page_size=1000)

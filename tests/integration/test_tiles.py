@@ -1,4 +1,4 @@
-"""A node serves its log over HTTP: an ordinary client follows it, and strangers learn nothing."""
+"""A node serves its log over HTTP: an ordinary client follows it, and outsiders learn nothing."""
 
 import asyncio
 import http.client
@@ -112,8 +112,8 @@ def story(tmp_path: Path, check: Callable[[Site], None]) -> None:
         await runner.start()
         try:
             await eventually(lambda: runner.live.parts.feed.certified_height >= BLOCKS)
-            shown = made.nodes[0].certificates[0].der
-            site = Site(address, shown, chain.genesis.chain_id, runner)
+            presented = made.nodes[0].certificates[0].der
+            site = Site(address, presented, chain.genesis.chain_id, runner)
             await asyncio.to_thread(check, site)
         finally:
             await runner.stop()
@@ -196,7 +196,7 @@ def answers_are_named_and_say_how_long_they_hold(site: Site) -> None:
 
 
 def answered(site: Site, *headers: tuple[str, str]) -> bool:
-    """Whether a request with more headers gets the checkpoint; it may be hung up on instead."""
+    """Returns whether a request with extra headers gets the checkpoint, or is disconnected."""
     try:
         return site.get("checkpoint", site.bearer(), *headers)[0] == 200
     except (OSError, http.client.HTTPException):
@@ -212,20 +212,20 @@ def the_command_makes_a_token_that_works(site: Site, tmp_path: Path) -> None:
     pem = tmp_path / "node.pem"
     done = CliRunner().invoke(root, [*words, "--json", "--certificate", str(pem)])
     assert done.exit_code == 0, done.output
-    told = json.loads(done.stdout)
-    assert site.get("checkpoint", ("Authorization", f"Bearer {told['token']}"))[0] == 200
+    output = json.loads(done.stdout)
+    assert site.get("checkpoint", ("Authorization", f"Bearer {output['token']}"))[0] == 200
     assert pem.read_bytes() == to_pem(site.certificate)
-    assert told["host_name"] == "utility-1.twinledger"
-    name, key_id, key = told["vkey"].split("+", 2)
+    assert output["host_name"] == "utility-1.twinledger"
+    name, key_id, key = output["vkey"].split("+", 2)
     content = b64decode(key)
-    assert name == told["origin"] == f"twinledger/{site.chain_id.hex()}"
+    assert name == output["origin"] == f"twinledger/{site.chain_id.hex()}"
     assert content[1:] == site.runner.live.resources.keys.log.public_key
     assert key_id == sha256(name.encode() + b"\n" + content).hexdigest()[:8]
     assert CliRunner().invoke(root, [*words[:2], "nobody", *words[3:]]).exit_code == 1
 
 
 def test_a_node_without_the_port_loads_no_http_server() -> None:
-    """In a process of its own: this one has it."""
+    """Runs in a separate process, because this one has already loaded it."""
     code = "import sys, twinledger.node.main; print(any(m in sys.modules for m in sys.argv[1:]))"
     words = [sys.executable, "-c", code, "hypercorn", "starlette"]
     assert subprocess.run(words, capture_output=True, check=True).stdout.strip() == b"False"

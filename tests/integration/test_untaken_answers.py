@@ -1,4 +1,4 @@
-"""Whoever asks for much and takes none of it uses up its own share of a node's memory."""
+"""A caller that requests much and reads none of it uses up only its own share of node memory."""
 
 import time
 from pathlib import Path
@@ -15,7 +15,7 @@ from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 PATH = "/twinledger.v1.TwinService/GetTwin"
 PROPERTIES = 16
-"""Of 200 kB each."""
+"""Each has 200 kB."""
 ASKED = 60
 TAKE_NOTHING = frame(SETTINGS, 0, 0, b"\x00\x04" + bytes(4))
 """The initial window of each stream is 0 bytes."""
@@ -32,12 +32,12 @@ def test_answers_that_nobody_takes_are_bounded_until_their_client_leaves(tmp_pat
             connection.sendall(TAKE_NOTHING)
             for number in range(ASKED):
                 connection.sendall(call(node, PATH, request, 2 * number + 1))
-            until_told(node, "OVERLOADED")
-        until_told(node, "")
+            until_outcome(node, "OVERLOADED")
+        until_outcome(node, "")
 
 
-def until_told(node: SingleNode, code: str) -> None:
-    """Read the twin until that is refused with a code, or not at all."""
+def until_outcome(node: SingleNode, code: str) -> None:
+    """Reads the twin until the read is refused with the given code, or no longer refused."""
     deadline = time.monotonic() + WITHIN_S
     while read(node) != code:
         assert time.monotonic() < deadline, f"a read is never answered with {code or 'a twin'}"

@@ -1,6 +1,7 @@
-"""Two releases side by side: the newer knows one protocol version more, which the members begin.
+"""Two releases side by side: the newer knows one more protocol version, which the members activate.
 
-A node that was not upgraded in time stops before that height, says why, and goes on once it is.
+A node that was not upgraded in time stops before that height, reports why, and continues once it is
+upgraded.
 """
 
 import asyncio
@@ -87,7 +88,7 @@ async def start_newer(devnet: Devnet, node: NodeEntry) -> None:
 
 
 async def until(ledger: Ledger, height: int) -> None:
-    """Wait until a height is executed."""
+    """Waits until a height is executed."""
     deadline = time.monotonic() + WITHIN_S
     while (await ledger.head()).height < height:
         assert time.monotonic() < deadline

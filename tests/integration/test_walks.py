@@ -9,7 +9,7 @@ from tests.walks.real import BEGIN, real_world, temporary_world
 from tests.walks.walk import Kind, Step, draw, shortest, tally, walk
 
 TRIES = 6
-"""To shorten a walk that failed: each takes minutes."""
+"""The number of walks allowed for shrinking a failed one; each takes minutes."""
 DAY = [
     Step(Kind.CLOCK, which=0, amount=2),
     Step(Kind.KILL, which=1, amount=0),

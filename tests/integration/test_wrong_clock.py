@@ -1,4 +1,4 @@
-"""A machine has a wrong clock: its node serves and leads as the others do, and is named."""
+"""A node whose machine has a wrong clock serves and leads like the others, and is reported."""
 
 import asyncio
 import re
@@ -17,7 +17,7 @@ from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.status import view_nodes
 
 WRONG = 1
-"""Whose clock is wrong, by its position among the nodes."""
+"""The position of the node whose clock is wrong."""
 HOUR_S = 3_600
 
 
@@ -35,7 +35,7 @@ def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devnet]:
 
 
 async def write_and_read(layout: Layout, node: NodeEntry, twin_id: str) -> int:
-    """Create a twin and read it, all at one node; return when it was created by block time."""
+    """Creates a twin and reads it at one node, and returns the block time of its creation."""
     async with connect(
         node.client_address,
         profile=layout.profile,
@@ -49,22 +49,22 @@ async def write_and_read(layout: Layout, node: NodeEntry, twin_id: str) -> int:
 
 
 async def all_say(layout: Layout, name: str, error: str) -> None:
-    """Wait until every node says this of one node's clock, and nothing of others'."""
+    """Waits until every node reports this about one node's clock, and nothing about the others."""
     deadline = time.monotonic() + WITHIN_S
     while True:
         views = await view_nodes(layout)
-        said = {
+        reported = {
             view.entry.name: [w for w in view.status.warnings if " clock" in w]
             for view in views
             if view.status
         }
-        if len(said) == len(views) and all(
+        if len(reported) == len(views) and all(
             len(sentences) == bool(error)
             and all(re.match(whose(at, name) + rf" is \d+ s {error}", w) for w in sentences)
-            for at, sentences in said.items()
+            for at, sentences in reported.items()
         ):
             return
-        assert time.monotonic() < deadline, said
+        assert time.monotonic() < deadline, reported
         await asyncio.sleep(POLL_S)
 
 
@@ -103,7 +103,7 @@ def test_a_node_whose_clock_leaps_back_an_hour_while_it_leads_dates_its_blocks_r
 
 
 async def lead(layout: Layout, heir: NodeEntry) -> None:
-    """Have a node lead."""
+    """Makes a node the leader."""
     deadline = time.monotonic() + WITHIN_S
     while (leader := await one_leader(layout)) != heir.name:
         assert time.monotonic() < deadline
@@ -112,5 +112,5 @@ async def lead(layout: Layout, heir: NodeEntry) -> None:
         async with connect(profile=layout.profile, identity=admin) as ledger:
             try:
                 await ledger.node(leading.client_address).transfer_leadership(heir.name)
-            except LedgerError:  # on a busy machine another one may have come to lead
+            except LedgerError:  # on a busy machine the leader may have changed
                 await asyncio.sleep(POLL_S)

@@ -1,4 +1,4 @@
-"""What wrong clocks do to whole nodes, and what happens when they are set."""
+"""The effects of wrong clocks on whole nodes, and of correcting them."""
 
 import asyncio
 import re
@@ -19,7 +19,7 @@ YEAR_S = 365 * DAY_S
 
 
 def head_age_s(site: Site) -> float:
-    """How old a node's newest certified head looks to a client whose clock is right."""
+    """Returns how old a node's newest certified head looks to a client with a correct clock."""
     assert site.node is not None
     certificate = site.node.parts.heads.certificate
     assert certificate is not None
@@ -27,7 +27,7 @@ def head_age_s(site: Site) -> float:
 
 
 def set_clocks(world: SimulatedWorld, ahead_s: float) -> None:
-    """Set all clocks, and give the nodes time to sign by them."""
+    """Sets all clocks, and gives the nodes time to sign with the new time."""
     for site in world.up:
         site.machine.ahead_s = ahead_s
     world.run(asyncio.sleep(30))
@@ -78,7 +78,7 @@ def leads(site: Site) -> bool:
 
 
 def pause(world: SimulatedWorld, seconds: float) -> None:
-    """Let a long time pass without running through it, and then the nodes find each other."""
+    """Skips a long time without simulating it, and then lets the nodes reconnect."""
     for site in world.up:
         world.loop.stand_still(site.machine)
     world.run(asyncio.sleep(seconds))
@@ -88,7 +88,7 @@ def pause(world: SimulatedWorld, seconds: float) -> None:
 
 
 def write(world: SimulatedWorld, site: Site, twin_id: str) -> float:
-    """Write as a client whose clock is right; return by how many seconds the block is behind."""
+    """Writes as a client with a correct clock; returns how many seconds the block time lags."""
 
     async def submit() -> float:
         admin = Identity.load(world.key(site.member))
@@ -103,7 +103,7 @@ def write(world: SimulatedWorld, site: Site, twin_id: str) -> float:
 
 @pytest.mark.parametrize("ahead_s", [60, 400, DAY_S])
 def test_two_nodes_write_by_the_right_time_when_the_leaders_clock_is_ahead(ahead_s: int) -> None:
-    """400 s is more than a transaction lasts, and too little for the lead to be handed over."""
+    """400 s exceeds a transaction's lifetime, but is too little to trigger a handover."""
     with two_of_three() as (world, wrong, right):
         wrong.machine.ahead_s = ahead_s
         world.run(asyncio.sleep(10))

@@ -1,4 +1,4 @@
-"""What calls cost between whole nodes that are far apart, counted in virtual round trips."""
+"""The cost of calls between whole nodes that are far apart, counted in virtual round trips."""
 
 import asyncio
 from collections.abc import Awaitable, Iterator

@@ -1,4 +1,4 @@
-"""Sequences that once failed in a walk or a review, each at its worst moment."""
+"""Regression tests: sequences that once failed in a walk or a review, at their worst timing."""
 
 import asyncio
 import time
@@ -40,7 +40,7 @@ def rotate(world: SimulatedWorld, site: Site, *words: str) -> None:
 
 
 def delay_peers(world: SimulatedWorld, site: Site, seconds: float) -> None:
-    """Have a node hear the others late, and its clients at once."""
+    """Delays the messages that a node receives from peers, but not those from clients."""
     world.network.peer_delays_s[site.machine] = seconds
 
 

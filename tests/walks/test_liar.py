@@ -1,4 +1,4 @@
-"""What one lying node among whole nodes can do to the commands of other members."""
+"""The effects of one lying node, among whole nodes, on the commands of other members."""
 
 import asyncio
 from collections import Counter
@@ -35,7 +35,7 @@ from twinledger.v1 import ledger_service_pb2 as pb
 
 
 def falsify(monkeypatch: pytest.MonkeyPatch, liar: Site, change: Callable[[Any], None]) -> None:
-    """Have every answer of a node changed on its way to a client."""
+    """Alters every answer that a node sends to a client."""
     send, receive = Call._send, Call.__anext__
 
     def without_waiting(call: Call, request: Any) -> None:
@@ -54,7 +54,7 @@ def falsify(monkeypatch: pytest.MonkeyPatch, liar: Site, change: Callable[[Any],
 
 
 def heights(height: int) -> Callable[[Any], None]:
-    """The lie that the ledger is at this height, and that nothing waits to be certified."""
+    """Returns the lie that the ledger is at this height, with nothing left to certify."""
 
     def change(answer: Any) -> None:
         if isinstance(answer, pb.GetReadHeightResponse):
@@ -68,7 +68,7 @@ def heights(height: int) -> Callable[[Any], None]:
 
 
 def govern(world: SimulatedWorld, site: Site, first: Site, *words: object) -> None:
-    """Run a command as the admin of `site`, beginning at the node `first`."""
+    """Runs a command as the admin of `site`, starting at the node `first`."""
     profile = world.profile(site.member)
     world.command("consortium", *words, "--profile", profile, "--node", first.node_id)
 
@@ -203,7 +203,7 @@ def test_a_pipeline_does_not_report_a_refused_proof_as_a_refused_write(monkeypat
 
 
 def order_and_refuse(monkeypatch: pytest.MonkeyPatch, liar: Site, code: Code) -> None:
-    """Have a node refuse each write after all nodes have executed it."""
+    """Makes a node refuse each write after all nodes have executed it."""
     following = Outcomes.next
 
     async def refuse(outcomes: Outcomes) -> Any:

@@ -9,12 +9,12 @@ from tests.walks.simulated import FOUNDERS, simulated
 from tests.walks.walk import Kind, NewWorld, Step, draw, shortest, tally, walk
 
 TOGETHER = 10
-"""Walks of one test."""
+"""The number of walks in one test."""
 ONE_OF_EACH = [Step(kind, which=2, amount=3) for kind in Kind]
 
 
 def world_of(seed: int) -> NewWorld:
-    """Some worlds lie far apart, and a few grow until they sign by way of the leader."""
+    """Returns a seed's world: some have distant nodes, a few grow until the leader relays."""
     round_trip_s = {1: 0.05, 11: 0.15, 21: 0.3}.get(seed % 30, 0.0)
     return partial(simulated, 7 if seed % 50 == 2 else FOUNDERS, round_trip_s)
 

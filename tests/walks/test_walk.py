@@ -1,4 +1,4 @@
-"""A walk that fails is cut down to the steps that it takes."""
+"""A failing walk is shrunk to the steps that cause the failure."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -29,13 +29,13 @@ def fragile() -> Iterator[Fragile]:
 
 
 def test_a_failing_walk_is_cut_down_to_the_steps_that_it_takes():
-    found = shortest(fragile, walk(fragile, draw(1), 60))
-    assert found.commands == ("kill", "vote")
-    assert found.failure is not None
+    shrunk = shortest(fragile, walk(fragile, draw(1), 60))
+    assert shrunk.commands == ("kill", "vote")
+    assert shrunk.failure is not None
 
 
 def test_of_a_walk_that_does_not_fail_nothing_is_left_out():
     steps = [Step(Kind.VOTE, 0, 0), Step(Kind.KILL, 0, 0)]
-    found = shortest(fragile, walk(fragile, steps))
-    assert found.commands == ("vote", "kill")
-    assert found.failure is None
+    shrunk = shortest(fragile, walk(fragile, steps))
+    assert shrunk.commands == ("vote", "kill")
+    assert shrunk.failure is None

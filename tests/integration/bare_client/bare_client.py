@@ -1,6 +1,6 @@
-"""A client from the generated stubs and docs/formats alone: nothing of the SDK or the ledger.
+"""A client built only from the generated stubs and docs/formats, without the SDK or the ledger.
 
-What it repeats of the signing recipe it repeats on purpose: it stands for a stranger's code.
+It duplicates the signing recipe on purpose: it represents a third party's code.
 """
 
 import hashlib
@@ -35,7 +35,7 @@ DEADLINE_SECONDS = 30
 
 @dataclass(frozen=True)
 class Signed:
-    """A transaction as a stranger's code makes it."""
+    """A transaction as a third party's code builds it."""
 
     id: bytes
     signatures: tuple[bytes, ...]
@@ -43,7 +43,7 @@ class Signed:
 
 
 def sign(body: bytes, seeds: list[bytes]) -> Signed:
-    """Follow docs/formats, "Transaction", steps 2 to 4."""
+    """Follows docs/formats, "Transaction", steps 2 to 4."""
     message = SIGN_TRANSACTION + body
     signatures = [nacl.signing.SigningKey(seed).sign(message).signature for seed in seeds]
     signed = transaction_pb2.SignedTransaction(body=body, signatures=signatures)
@@ -52,7 +52,7 @@ def sign(body: bytes, seeds: list[bytes]) -> Signed:
 
 
 def create_body(chain_id: bytes, identity: str, seed: bytes, twin_id: str) -> bytes:
-    """Follow step 1 for a transaction that creates a twin with one property."""
+    """Follows step 1 for a transaction that creates a twin with one property."""
     flow = operation_pb2.PropertyChange(path="flow", set=value_pb2.Value(double_value=12.5))
     create = operation_pb2.CreateTwin(twin_id=twin_id, model="dtmi:example:Pump;1", changes=[flow])
     public_key = bytes(nacl.signing.SigningKey(seed).verify_key)
@@ -69,7 +69,7 @@ def create_body(chain_id: bytes, identity: str, seed: bytes, twin_id: str) -> by
 
 @dataclass(frozen=True)
 class Node:
-    """A node of a profile, as its TOML has it."""
+    """A node of a profile, as read from its TOML."""
 
     id: str
     client_address: str
@@ -77,13 +77,13 @@ class Node:
 
 
 def read_profile(text: str) -> list[Node]:
-    """Follow docs/formats, "Profile"."""
+    """Follows docs/formats, "Profile"."""
     nodes = tomllib.loads(text)["nodes"]
     return [Node(each["id"], each["client_address"], each["certificates"]) for each in nodes]
 
 
 def open_channel(node: Node) -> grpc.Channel:
-    """Trust the node's certificates and no others."""
+    """Opens a channel that trusts only the node's certificates."""
     lines = ("-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----\n")
     pem = "".join(f"{lines[0]}\n{der}\n{lines[1]}" for der in node.certificates)
     name = ("grpc.ssl_target_name_override", f"{node.id}.twinledger")
@@ -93,14 +93,14 @@ def open_channel(node: Node) -> grpc.Channel:
 
 @dataclass(frozen=True)
 class Caller:
-    """Who calls, and on which chain."""
+    """The calling identity and its chain."""
 
     chain_id: bytes
     identity: str
     seed: bytes
 
     def metadata(self, node: Node, method: str) -> tuple[tuple[str, str | bytes], ...]:
-        """What a call of a method at a node carries."""
+        """Returns the metadata for a call of a method at a node."""
         now_us = time.time_ns() // 1000
         body = read_token_pb2.ReadTokenBody(
             chain_id=self.chain_id,
@@ -114,13 +114,13 @@ class Caller:
 
 
 def token(body: bytes, seed: bytes) -> bytes:
-    """Follow docs/formats, "Read token", steps 2 and 3."""
+    """Follows docs/formats, "Read token", steps 2 and 3."""
     signature = nacl.signing.SigningKey(seed).sign(READ_TOKEN + body).signature
     return read_token_pb2.ReadToken(body=body, signature=signature).SerializeToString()
 
 
 def submit(node: Node, caller: Caller, signed: Signed) -> ledger_service_pb2.TransactionStatus:
-    """Submit and wait until a block holds it."""
+    """Submits a transaction and waits until it is in a block."""
     with open_channel(node) as channel:
         stub = ledger_service_pb2_grpc.LedgerServiceStub(channel)
         request = ledger_service_pb2.SubmitRequest(
@@ -131,7 +131,7 @@ def submit(node: Node, caller: Caller, signed: Signed) -> ledger_service_pb2.Tra
 
 
 def read_twin(node: Node, caller: Caller, twin_id: str, min_height: int) -> twin_service_pb2.Twin:
-    """Read a twin as it is at a height or later."""
+    """Reads a twin at a given height or later."""
     with open_channel(node) as channel:
         stub = twin_service_pb2_grpc.TwinServiceStub(channel)
         request = twin_service_pb2.GetTwinRequest(twin_id=twin_id, min_height=min_height)

@@ -1,4 +1,4 @@
-"""Nodes that dial a hostile member go on, whatever it answers."""
+"""Nodes that dial a hostile member keep running, whatever it answers."""
 
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
@@ -17,7 +17,7 @@ ANSWERS_WANTED: Final = 3
 
 
 class Liar(grpc.GenericRpcHandler):  # type: ignore[type-arg] # has none when it runs
-    """Answers every call with the same, and counts them."""
+    """Gives the same answer to every call, and counts the calls."""
 
     def __init__(self, greeting: bytes | None) -> None:
         self._greeting = greeting
@@ -40,7 +40,7 @@ class Liar(grpc.GenericRpcHandler):  # type: ignore[type-arg] # has none when it
 
 @contextmanager
 def lying(consortium: Consortium, liar: Liar) -> Iterator[None]:
-    """Have the hostile member listen where its node is dialled."""
+    """Makes the hostile member listen at its node's address."""
 
     async def start() -> grpc.aio.Server:
         server = grpc.aio.server(handlers=[liar])
@@ -79,6 +79,6 @@ def test_whatever_a_member_answers_the_others_go_on_and_name_it(
 
 
 def named_by(honest: Honest) -> bool:
-    """Whether a node warns its operator of the hostile member."""
+    """Returns whether a node warns its operator of the hostile member."""
     peer = honest.node.parts.replica.transport.peers[node_id_of(HOSTILE)]
     return any(node_id_of(HOSTILE) in warning for warning in peer.warnings)

@@ -1,5 +1,6 @@
-"""A leader that lies below Raft to real nodes: each lie is refused, or names it; nothing certified
-conflicts.
+"""A leader lies to real nodes in the Raft protocol itself.
+
+Each lie is refused or exposes the leader, and no certified heads conflict.
 """
 
 import os
@@ -42,7 +43,7 @@ def block(*transactions: bytes) -> Block:
 
 
 def create(consortium: Consortium, twin_id: str, chain_id: bytes = b"") -> bytes:
-    """A transaction of the first member's admin."""
+    """Returns a transaction of the first member's admin."""
     admin = consortium.admins["a"]
     operations = [op.create_twin(twin_id)]
     expires_at_us = now_us() + 60_000_000
@@ -52,7 +53,7 @@ def create(consortium: Consortium, twin_id: str, chain_id: bytes = b"") -> bytes
 
 
 def forged(consortium: Consortium, twin_id: str) -> bytes:
-    """The same, signed by the hostile member's own key in the admin's place."""
+    """Returns the same transaction, signed with the hostile member's key instead."""
     body = SignedTransaction.FromString(create(consortium, twin_id)).body
     forger = consortium.admins[HOSTILE]
     impostor = Signer(consortium.admins["a"].identity, forger.key)
@@ -71,7 +72,7 @@ def executed(consortium: Consortium, height: int) -> list[Honest]:
 def test_a_forged_update_and_another_chains_have_no_effect_on_any_node(
     consortium: Consortium, leader: HostileMember
 ) -> None:
-    """The leader orders them all the same; every node checks every signature again."""
+    """The leader orders them anyway; every node checks every signature again."""
     blocks = [
         block(create(consortium, "mine")),
         block(forged(consortium, "forged"), create(consortium, "elsewhere", OTHER_CHAIN)),
@@ -83,7 +84,7 @@ def test_a_forged_update_and_another_chains_have_no_effect_on_any_node(
     assert [each.outcomes(1) for each in nodes] == [["COMMITTED"]] * 3
     assert [each.outcomes(2) for each in nodes] == [["BAD_SIGNATURE", "WRONG_CHAIN"]] * 3
     assert len({each.head(3) for each in nodes}) == 1
-    # What it ordered is one history, so the honest certify it, without the leader's voice.
+    # It ordered a single history, so the honest nodes certify it without the leader.
     consortium.until(lambda: all(each.certified_size == 3 for each in nodes), "all certified")
     assert not any(each.accused for each in nodes)
 
@@ -91,7 +92,7 @@ def test_a_forged_update_and_another_chains_have_no_effect_on_any_node(
 def test_another_chains_entries_are_not_appended(
     consortium: Consortium, leader: HostileMember
 ) -> None:
-    """Logs match by the hash of all that is below, which begins with the chain's id."""
+    """Logs are matched by the rolling hash of all earlier entries, starting at the chain id."""
     replayed = leader.log(block(), block(), block(), start=OTHER_CHAIN)
     own = leader.log(block(create(consortium, "mine")))
     for name in HONEST:
@@ -128,16 +129,16 @@ def test_a_configuration_that_the_ledger_does_not_call_for_is_refused_and_its_le
 def test_a_leader_that_tells_two_histories_certifies_one_and_is_named(
     consortium: Consortium, leader: HostileMember
 ) -> None:
-    """One follower is misled. It signed one history only, and nobody ever names it."""
+    """One follower is misled. It signed only one history, so it is never accused."""
     a, b, c = (consortium.honest[name] for name in HONEST)
-    told = leader.log(block(create(consortium, "told")), block())
+    first_history = leader.log(block(create(consortium, "told")), block())
     misled = leader.log(block(create(consortium, "misled")), block())
-    leader.lead("a", told)
-    leader.lead("c", told)
+    leader.lead("a", first_history)
+    leader.lead("c", first_history)
     leader.lead("b", misled)
     executed(consortium, 2)
     assert a.head(3) == c.head(3) != b.head(3)
-    # It signs never one size twice: size 3 of what it told two of them, size 2 of the other.
+    # It never signs one size twice: size 3 of the history sent to two nodes, size 2 of the other.
     large, small = leader.sign(a.head(3)), leader.sign(b.head(2))
     leader.cosign("a", large)
     leader.cosign("c", large)
@@ -149,7 +150,7 @@ def test_a_leader_that_tells_two_histories_certifies_one_and_is_named(
     assert a.certificate.checkpoint == a.head(3)
     assert b.certified_size <= 1
     consortium.check_no_conflict()
-    found = consortium.as_client(lambda ledger: ledger.evidence())
-    assert [each.witness for each in found] == [leader.name]
+    listed = consortium.as_client(lambda ledger: ledger.evidence())
+    assert [each.witness for each in listed] == [leader.name]
     warnings = consortium.as_client(lambda ledger: ledger.status()).warnings
     assert any(leader.name in each and "evidence submit" in each for each in warnings)

@@ -1,6 +1,6 @@
-"""A witness of a running consortium signs two histories, never at one size.
+"""A witness of a running consortium signs two histories, never at the same size.
 
-It is found out, a transaction disqualifies its key, and its member comes back with another one.
+It is detected, a transaction disqualifies its key, and its member returns with a new one.
 """
 
 from collections.abc import Iterator
@@ -52,7 +52,7 @@ def test_a_witness_of_two_histories_is_named_disqualified_and_comes_back_with_an
     create_certified(consortium, "second")
     nodes, a = list(consortium.honest.values()), consortium.honest["a"]
     size = min(each.certified_size for each in nodes)
-    # One node is shown an invented history, another one the true history at a larger size.
+    # One node gets an invented history, another the true history at a larger size.
     invented = Checkpoint(a.head(1).origin, size - 1, sha256(b"another history").digest())
     liar.cosign("b", liar.sign(invented))
     consortium.until(lambda: all(each.suspects == [liar.name] for each in nodes), "suspicion")
@@ -61,11 +61,11 @@ def test_a_witness_of_two_histories_is_named_disqualified_and_comes_back_with_an
     consortium.until(lambda: all(each.accused for each in nodes), "evidence at every node")
     assert [each.accused for each in nodes] == [{liar.name}] * 3
 
-    (found,) = evidence_of(consortium)
-    assert (found.witness, found.disqualified_height) == (liar.name, None)
-    heads = found.evidence.smaller, found.evidence.larger
+    (listed,) = evidence_of(consortium)
+    assert (listed.witness, listed.disqualified_height) == (liar.name, None)
+    heads = listed.evidence.smaller, listed.evidence.larger
     assert [each.signed.checkpoint.size for each in heads] == [size - 1, size]
-    disqualify(consortium, found, liar.name)
+    disqualify(consortium, listed, liar.name)
     register_another_key(consortium)
     consortium.check_no_conflict()
 
@@ -84,21 +84,21 @@ def test_a_witness_that_changes_its_key_between_two_histories_is_found_out_all_t
     assert not any(each.accused for each in nodes)
     liar.cosign("a", liar.sign(a.head(size), fresh))
     consortium.until(lambda: all(each.accused for each in nodes), "evidence at every node")
-    (found,) = evidence_of(consortium)
-    assert (found.witness, found.public_key) == (liar.name, fresh.public_key)
-    disqualify(consortium, found, liar.name)
+    (listed,) = evidence_of(consortium)
+    assert (listed.witness, listed.public_key) == (liar.name, fresh.public_key)
+    disqualify(consortium, listed, liar.name)
 
 
-def disqualify(consortium: Consortium, found: ListedEvidence, liar: str) -> None:
-    """By an admin of another member; then three keys are left, and all three must sign."""
+def disqualify(consortium: Consortium, listed: ListedEvidence, liar: str) -> None:
+    """Submits the evidence as another member's admin; the three remaining keys must all sign."""
 
     async def submit(ledger: Ledger) -> int:
         receipt = await ledger.submit(
-            submit_evidence(found.content), certified=True, timeout_seconds=60
+            submit_evidence(listed.content), certified=True, timeout_seconds=60
         )
         assert [event.subject for event in receipt.events] == [liar]
         with pytest.raises(Rejected) as again:
-            await ledger.submit(submit_evidence(found.content))
+            await ledger.submit(submit_evidence(listed.content))
         assert again.value.code is Code.WITNESS_DISQUALIFIED
         nodes = {
             n.node_id: n for m in (await ledger.consortium()).consortium.members for n in m.nodes
@@ -108,8 +108,8 @@ def disqualify(consortium: Consortium, found: ListedEvidence, liar: str) -> None
         return receipt.height
 
     height = consortium.as_client(submit, member="b")
-    (told,) = evidence_of(consortium)
-    assert told.disqualified_height == height
+    (reported,) = evidence_of(consortium)
+    assert reported.disqualified_height == height
     create_certified(consortium, "without-the-liar")
     consortium.until(
         lambda: all(consortium.witnesses_of(name) == HONEST_WITNESSES for name in HONEST),
@@ -118,7 +118,7 @@ def disqualify(consortium: Consortium, found: ListedEvidence, liar: str) -> None
 
 
 def register_another_key(consortium: Consortium) -> SigningKey:
-    """By its own admin alone; a proof then leads through both changes of the witnesses."""
+    """Registers a new key without a vote; a proof then spans both changes of the witnesses."""
     fresh = SigningKey.generate()
 
     async def register(ledger: Ledger) -> None:

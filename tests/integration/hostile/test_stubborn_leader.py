@@ -1,4 +1,4 @@
-"""A member that is voted out while it leads does not lead on for as long as it likes."""
+"""A leader whose member is voted out cannot keep leading indefinitely."""
 
 import asyncio
 import time
@@ -45,7 +45,7 @@ async def vote_out_the_leader(devnet: Devnet) -> None:
                 async with connect(profile=layout.profile, identity=admin) as own:
                     await own.node(leader).transfer_leadership(hostile.name)
             except LedgerError:
-                continue  # another one led by then
+                continue  # another node was leading by then
         planned = (await ledger.consortium(allow_uncertified=True)).plan(
             RemoveMember(MemberName(hostile.member))
         )
@@ -58,7 +58,7 @@ async def vote_out_the_leader(devnet: Devnet) -> None:
 
 
 async def gone(ledger: Ledger) -> None:
-    """Wait until nobody orders any more who left the ledger."""
+    """Waits until no removed node is still ordering."""
     deadline = time.monotonic() + WITHIN_S
     while leaving := (await ledger.consortium(allow_uncertified=True)).consortium.leaving:
         assert time.monotonic() < deadline, f"{leaving[0][1].node_id} orders on"

@@ -1,4 +1,4 @@
-"""What the front page promises is there, and its example is real code."""
+"""The documents' links work, and the README's example uses the real SDK."""
 
 import ast
 import re

@@ -1,7 +1,7 @@
-"""scripts/environment: when it builds, when it does not, and what it says when it cannot.
+"""scripts/environment: when it builds, when it does not, and what it reports when it cannot.
 
-The interpreter is a stand-in that notes each build instead of making one; everything else, the lock
-and the fingerprint included, is the real script.
+The interpreter is a fake that records each build instead of doing it; everything else, including
+the lock and the fingerprint, is the real script.
 """
 
 import os

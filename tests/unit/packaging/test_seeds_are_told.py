@@ -1,4 +1,4 @@
-"""What a simulated seed amounted to is printed, whoever ran it."""
+"""The summary of a simulated seed is printed, whichever process ran it."""
 
 import shutil
 import subprocess

@@ -21,7 +21,7 @@ TESTS = {
 
 
 def run_in_a_checkout(folder: Path, ci: str, shared: bool) -> dict[str, int]:
-    """Run the tests in a checkout of its own with our conftest; returns pytest's own count."""
+    """Runs the tests in a separate checkout with our conftest, and returns pytest's counts."""
     tests = folder / "checkout" / "tests"
     tests.mkdir(parents=True)
     shutil.copy(CONFTEST, tests)

@@ -1,4 +1,4 @@
-"""What is built and what it needs: the wheel alone must serve an auditor who installs no server."""
+"""The wheel and its dependencies: it must be enough for an auditor who installs no server."""
 
 import fcntl
 import os
@@ -49,11 +49,11 @@ def run(*command: str | Path) -> None:
 
 
 def made_once(factory: pytest.TempPathFactory, name: str, make: Callable[[Path], None]) -> Path:
-    """A folder that the first worker to come makes, and the others wait for."""
+    """Returns a folder that the first worker creates while the others wait."""
     ours = factory.getbasetemp()
-    place = ours.parent if "PYTEST_XDIST_WORKER" in os.environ else ours
-    folder, done = place / name, place / f"{name}.made"
-    with (place / f"{name}.lock").open("w") as lock:
+    base = ours.parent if "PYTEST_XDIST_WORKER" in os.environ else ours
+    folder, done = base / name, base / f"{name}.made"
+    with (base / f"{name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not done.exists():
             make(folder)

@@ -12,7 +12,7 @@ from twinledger.storage.snapshots.files import SnapshotFiles
 
 
 def snapshot_of(chain: Chain) -> SnapshotFiles:
-    """Take one of a chain's newest height, into its own folder."""
+    """Takes a snapshot at a chain's newest height, into the chain's own folder."""
     log, index = chain.stores.log, Index(chain.height)
     position = Position(index, log.term(index), log.hash(index))
     with chain.stores.chain.snapshot() as pinned:

@@ -107,7 +107,7 @@ def test_of_a_newer_snapshot_only_the_chunks_that_the_backup_lacks_are_sent(
 
 
 def test_blocks_of_another_history_are_not_added(tmp_path: Path) -> None:
-    """Those that the backup ends with may have been cut off by a recovery meanwhile."""
+    """The backup's last blocks may have been cut off by a recovery meanwhile."""
     chain = Chain.create(tmp_path / "data")
     other = Chain.create(tmp_path / "other")
     chain.grow(3)

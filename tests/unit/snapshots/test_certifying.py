@@ -1,4 +1,4 @@
-"""A snapshot counts only under a head that the witnesses certified, from genesis on."""
+"""A snapshot is valid only under a head that the witnesses certified, traced from genesis."""
 
 import asyncio
 from pathlib import Path

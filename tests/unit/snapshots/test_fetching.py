@@ -1,4 +1,4 @@
-"""A snapshot is fetched in parts, and what is on the disk already is not asked for again."""
+"""A snapshot is fetched in chunks, and chunks already on the disk are not requested again."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -31,7 +31,7 @@ class Leader:
 
     folder: SnapshotFolder
     ends_after: int = 1 << 30
-    """So many chunks, and the connection breaks."""
+    """The connection breaks after this many chunks."""
     sent: list[int] = field(default_factory=list)
 
     def offer(self, height: int, pairs: list[Pair]) -> SnapshotToInstall:
@@ -81,7 +81,7 @@ async def test_a_broken_fetch_goes_on_where_it_was(tmp_path: Path) -> None:
 
 @looped
 async def test_an_offer_is_given_up_when_its_leader_is_gone(tmp_path: Path) -> None:
-    """Else this node ignores the snapshot of whoever leads next, when that one is older."""
+    """Otherwise this node would ignore the next leader's snapshot if that one is older."""
     leader = Leader(SnapshotFolder(tmp_path / "there"), ends_after=2)
     offer = leader.offer(5, PAIRS)
     following, failed = fetching(leader, tmp_path / "here", offer), list[SnapshotToInstall]()
@@ -95,7 +95,7 @@ async def test_an_offer_is_given_up_when_its_leader_is_gone(tmp_path: Path) -> N
 
 @looped
 async def test_a_snapshot_that_would_fill_the_disk_is_given_up(tmp_path: Path) -> None:
-    """Whoever offers one decides how large it is."""
+    """The sender decides how large a snapshot is."""
     leader = Leader(SnapshotFolder(tmp_path / "there"))
     offer = leader.offer(5, PAIRS)
     following, failed = fetching(leader, tmp_path / "here", offer), list[SnapshotToInstall]()
@@ -179,7 +179,7 @@ async def test_a_leader_wins_time_by_what_it_sends_and_is_given_up_when_it_has_n
 async def test_nobody_waits_for_a_silent_leader_once_another_one_leads(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """One that lost power does not hang up."""
+    """A leader that lost power does not close its connection."""
     monkeypatch.setattr(snapshot_fetching, "_SILENT_S", 0.001)
     leaders = iter([LEADER, None, NodeId("another")])
     closed = asyncio.Event()

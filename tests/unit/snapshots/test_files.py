@@ -1,4 +1,4 @@
-"""Snapshots on the disk: whole ones are served, others are gathered piece by piece."""
+"""Snapshots on the disk: complete ones are served, others are collected chunk by chunk."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -95,7 +95,7 @@ def test_a_manifest_is_read_strictly() -> None:
 
 
 def test_a_snapshot_takes_over_what_never_changes(tmp_path: Path) -> None:
-    """All chunks of a kind but the last, and it is what one written from the beginning is."""
+    """It reuses all chunks of a kind but the last, and equals one written from scratch."""
     folder = SnapshotFolder(tmp_path / "snapshots")
     earlier = made(folder, 5)
     making = folder.start_writing()

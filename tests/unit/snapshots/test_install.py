@@ -146,7 +146,7 @@ def test_what_a_block_held_that_lowered_the_lifetime_cannot_come_again(tmp_path:
 
 
 def test_a_raised_lifetime_asks_for_nothing_that_was_forgotten_before(tmp_path: Path) -> None:
-    """Else nobody takes a snapshot of a node that itself came on by one, or prunes, for a week."""
+    """Otherwise, for a week, nobody could use the snapshot of a synced or pruning node."""
     chain = Chain.create(tmp_path / "data", lifetime_us=20 * BLOCK_US)
     chain.grow(100)
     fresh = installed(tmp_path / "chain", snapshot_of(chain), chain)
@@ -190,7 +190,7 @@ def test_chunks_are_cut_between_records(tmp_path: Path) -> None:
 
 
 def test_chunks_that_are_cut_otherwise_are_refused() -> None:
-    """Whoever installed them could share none of its own with others."""
+    """A node that installed them could share none of its own chunks with others."""
     small, large = b"k", bytes(CHUNK_BYTES)
     cut: list[list[list[Pair]]] = [
         [[(b"k1", small)], [(b"k2", small)]],
@@ -206,7 +206,7 @@ def test_chunks_that_are_cut_otherwise_are_refused() -> None:
 
 
 def written(folder: SnapshotFolder, pairs: Iterable[Pair], manifest: Manifest) -> SnapshotFiles:
-    """Write a snapshot of any records."""
+    """Writes a snapshot of arbitrary records."""
     making = folder.start_writing()
     making.write(pairs)
     return making.finish(manifest)
@@ -231,7 +231,7 @@ MANIFEST = Manifest(bytes(32), 1, 1, bytes(32), bytes(32), b"", b"", ())
 
 
 def remade(taken: SnapshotFiles, folder: Path, change: Callable[[Records], None]) -> SnapshotFiles:
-    """The same snapshot by someone who lies, and hashes the lie."""
+    """Returns the snapshot as a liar would remake it, with changed records and matching hashes."""
     records = dict(taken.pairs())
     change(records)
     return written(SnapshotFolder(folder / "snapshots"), sorted(records.items()), taken.manifest)
@@ -263,7 +263,7 @@ def other_head(records: Records) -> None:
 
 
 def updated(height: int, **changes: Any) -> Callable[[Records], None]:
-    """Say something else of the one update of a block."""
+    """Returns a change that alters the only update of a block."""
 
     def change(records: Records) -> None:
         key = block_updates_key(height)
@@ -274,7 +274,7 @@ def updated(height: int, **changes: Any) -> Callable[[Records], None]:
 
 
 def moved(height: int, to: int) -> Callable[[Records], None]:
-    """Have the updates of a block stand in another one."""
+    """Returns a change that moves the updates of a block to another block."""
 
     def change(records: Records) -> None:
         here, there = block_updates_key(height), block_updates_key(to)
@@ -378,7 +378,7 @@ def test_a_chunk_that_is_not_the_manifest_s_is_refused(
 def test_a_database_is_left_that_nobody_takes_for_a_chain(
     grown: Chain, taken: SnapshotFiles, tmp_path: Path
 ) -> None:
-    """What was half made when power went is not opened: it stands under another name."""
+    """A half-built chain left by a power cut is not opened: it has a different name."""
     files = remade(taken, tmp_path, flip(FLOW))
     with pytest.raises(LedgerError):
         installed(tmp_path / "chain.new", files, grown)

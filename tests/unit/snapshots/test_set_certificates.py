@@ -39,19 +39,19 @@ HEIGHT = 40
 
 
 def rotate(chain: Chain) -> None:
-    """A block in which the one member gives its node another witness key."""
+    """Appends a block in which the only member gives its node a new witness key."""
     done = chain.change_witness_key(key_after(chain.height + 1))
     assert b"COMMITTED" in done.receipts[0]
 
 
 def key_after(height: int) -> SigningKey:
-    """The witness key that is in force after a block."""
+    """Returns the witness key that is in force after a block."""
     changed = [each for each in CHANGES if each <= height]
     return SigningKey.load(bytes([changed[-1]]) * 32) if changed else witness_key("utility")
 
 
 def certificate(chain: Chain, size: int) -> bytes:
-    """The head of a size, signed by the witness before its newest block."""
+    """Returns the head of a size, signed by the witness from before its newest block."""
     leaf = chain.stores.chain.consortium_at(max(size - 2, 0))
     witnesses = witness_set(Consortium.decode(leaf))
     root = ChainProofs(chain.stores.chain).history_root(size)
@@ -86,7 +86,7 @@ def of_changes(chain: Chain) -> list[bytes]:
 
 
 def joined(path: Path, old: Chain, files: SnapshotFiles) -> Chain:
-    """A node that came on by the snapshot, with what lies in its folder."""
+    """Returns a node that caught up from the snapshot, with the files in its folder."""
     DataFolder.create(path, old.genesis.raw, NODE, reserve_bytes=1 << 20)
     shutil.copytree(files.path, path / "snapshots" / files.path.name)
     own = SnapshotFolder(path / "snapshots").newest()

@@ -1,4 +1,4 @@
-"""Snapshots of a growing chain share their history, and are what they would be without that."""
+"""Snapshots of a growing chain share their history, and equal those written without sharing."""
 
 import shutil
 from pathlib import Path
@@ -23,7 +23,7 @@ def chain(tmp_path: Path) -> Chain:
 
 
 def written_anew(files: SnapshotFiles) -> int:
-    """Return how many chunks of a snapshot no other one has."""
+    """Returns how many chunks of a snapshot are in no other snapshot."""
     return sum(path.stat().st_nlink == 1 for path in files.path.glob("[0-9]*"))
 
 

@@ -27,7 +27,7 @@ VOTE = HardState(Term(7), NODE)
 
 
 class PowerCutError(Exception):
-    """The power goes."""
+    """A simulated power cut."""
 
 
 @pytest.fixture
@@ -54,7 +54,7 @@ def prepared(grown: Chain, taken: SnapshotFiles, behind: Path) -> SnapshotFiles:
 
 
 def state(path: Path) -> tuple[int, int, int, HardState]:
-    """Height, first and last index, term and vote of a folder, opened as a node opens it."""
+    """Opens a folder as a node does; returns its height, first and last index, term and vote."""
     chain = Chain.open(path)
     log = chain.stores.log
     observed = (chain.height, int(log.oldest), int(log.last_index()), log.hard_state)
@@ -153,7 +153,7 @@ def test_a_snapshot_that_does_not_verify_leaves_the_folder_as_it_was(
 async def test_one_whose_chain_would_fill_the_disk_is_given_up(
     grown: Chain, taken: SnapshotFiles, behind: Path
 ) -> None:
-    """Else the node stopped, and the next start, which had all of it already, did so again."""
+    """Otherwise the node would stop, and again at the next start, which has all of it already."""
     room = [True] * 3
     folder = SimpleNamespace(
         path=behind,

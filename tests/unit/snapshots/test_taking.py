@@ -143,7 +143,7 @@ def test_one_that_was_found_damaged_is_replaced_at_once(chain: Chain, more: int)
 def test_none_is_taken_on_a_disk_that_is_nearly_full_until_as_much_has_happened_again(
     chain: Chain,
 ) -> None:
-    """It would stop the node, and so would the next start: all nodes come to it at one height."""
+    """It would stop the node, also at the next start, and all nodes reach it at the same height."""
     chain.grow(100)
     work, room = taking(chain), [True, False]
     snapshots = chain.folder.path / "snapshots"
@@ -352,7 +352,7 @@ def _request(chain: Chain, snapshot_id: bytes) -> FetchSnapshotRequest:
 
 
 def test_pruning_waits_for_nothing_and_takes_turns(grown: Grown) -> None:
-    """Many blocks go in steps, so that whatever else writes comes in between."""
+    """Many blocks are pruned in steps, so that other writes can run in between."""
     chain = grown(3000)
     work = taking(chain)
     looked(work)

@@ -1,4 +1,4 @@
-"""A leader that dates its blocks back is noticed, and nobody who only catches up is alarmed."""
+"""A leader that backdates its blocks is detected, and a node that only catches up has no alarm."""
 
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
 
@@ -7,7 +7,7 @@ DAY, HOUR, MAX_LAG = 86_400, 3_600, 10
 
 
 def alarms(*blocks: tuple[int, int], within: int = 30) -> list[bool]:
-    """Whether an alarm stands after each block, of which the clock and the block time are given."""
+    """Returns whether the alarm is on after each block, given as its clock and its block time."""
     alarm, standing = ClockAlarm(within), list[bool]()
     for now, block_time in blocks:
         new = alarm.look(now, LED, block_time, MAX_LAG)

@@ -1,4 +1,4 @@
-"""A node is led out of service: it hands leadership over, drains, and says what that waits for."""
+"""A node is taken out of service: it hands over leadership, drains, and reports what is pending."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -17,7 +17,7 @@ WAITING = TransactionId(b"waits".ljust(32, b"\0"))
 Story = Callable[[Led, Duties], Coroutine[Any, Any, None]]
 
 
-def told(story: Story) -> None:
+def run_story(story: Story) -> None:
     async def run() -> None:
         node = Led()
         await story(node, Duties(ME, node.replica, node.pool, node.feed))
@@ -38,7 +38,7 @@ def test_who_does_not_lead_hands_nothing_over_and_names_who_does() -> None:
             await duties.transfer(None)
         assert (refused.value.code, refused.value.detail) == (Code.NOT_LEADING, "before leads")
 
-    told(story)
+    run_story(story)
 
 
 def test_leadership_goes_to_whom_the_operator_names_and_the_answer_says_who_leads() -> None:
@@ -50,7 +50,7 @@ def test_leadership_goes_to_whom_the_operator_names_and_the_answer_says_who_lead
         node.follow(term=3)
         assert await handing == (BEFORE, 3)
 
-    told(story)
+    run_story(story)
 
 
 @pytest.mark.parametrize("to", [NodeId("stranger"), ME])
@@ -62,7 +62,7 @@ def test_leadership_does_not_go_to_who_has_no_other_vote(to: NodeId) -> None:
         assert refused.value.code is Code.TRANSFER_FAILED
         assert node.replica.leads
 
-    told(story)
+    run_story(story)
 
 
 def test_a_transfer_that_nobody_takes_up_is_told_as_failed() -> None:
@@ -73,7 +73,7 @@ def test_a_transfer_that_nobody_takes_up_is_told_as_failed() -> None:
         assert refused.value.code is Code.TRANSFER_FAILED
         assert BEFORE in refused.value.detail
 
-    told(story)
+    run_story(story)
 
 
 def test_a_leader_that_drains_takes_no_writes_and_hands_over_whenever_it_leads() -> None:
@@ -89,7 +89,7 @@ def test_a_leader_that_drains_takes_no_writes_and_hands_over_whenever_it_leads()
         duties.undo()
         assert duties.refusal() is None
 
-    told(story)
+    run_story(story)
 
 
 @pytest.mark.parametrize("behind_s", [60, 3_600])
@@ -101,7 +101,7 @@ def test_of_two_whose_clocks_are_far_apart_the_one_that_is_behind_leads(behind_s
         duties.look()
         assert node.core.transferee == (BEFORE if behind_s > 600 else None)
 
-    told(story)
+    run_story(story)
 
 
 def test_draining_waits_for_what_was_begun() -> None:
@@ -116,7 +116,7 @@ def test_draining_waits_for_what_was_begun() -> None:
         assert first == "Transactions that wait here to be ordered: 1."
         assert second == "Answers that are awaited here: 1."
 
-    told(story)
+    run_story(story)
 
 
 def test_a_node_without_which_nothing_is_ordered_is_not_safe_to_stop() -> None:
@@ -127,4 +127,4 @@ def test_a_node_without_which_nothing_is_ordered_is_not_safe_to_stop() -> None:
         (reason,) = duties.waits_for()
         assert reason.startswith("Without it 1 of 2 voters answer, and it takes 2")
 
-    told(story)
+    run_story(story)

@@ -1,4 +1,4 @@
-"""A leader that orders not is alarmed at; a majority of callers, and nobody less, replaces it."""
+"""A leader that does not order raises an alarm; it takes a majority of nodes to replace it."""
 
 import asyncio
 from collections.abc import Callable, Collection
@@ -60,7 +60,7 @@ def test_a_new_leader_does_not_answer_for_the_one_before(after: tuple[int, str] 
 
 
 def turns(alarm: OrderAlarm, *leaders: str, each_s: int = 3) -> list[str]:
-    """Have leaders take turns while a transaction waits; return whom an alarm named in each."""
+    """Rotates leaders while a transaction is pending; returns whom the alarm named in each turn."""
     named = list[str]()
     for turn, leader in enumerate(leaders):
         for now_s in range(turn * each_s, (turn + 1) * each_s + 1):
@@ -170,7 +170,7 @@ def watch(node: Led, now: list[float]) -> LeaderWatch:
     )
 
 
-def told(story: Callable[[Led, LeaderWatch, list[float]], None]) -> None:
+def run_story(story: Callable[[Led, LeaderWatch, list[float]], None]) -> None:
     async def run() -> None:
         node, now = Led(), [0.0]
         story(node, watch(node, now), now)
@@ -187,14 +187,14 @@ def test_who_is_alarmed_alone_goes_on_following() -> None:
         now[0] = 11
         assert watching.look() is not None
         assert node.core.leader == BEFORE
-        assert [said for said in watching.warnings() if "Call for another" in said]
+        assert [warning for warning in watching.warnings() if "Call for another" in warning]
         assert node.replica.transport.peers[BEFORE]._leadership_call is not None
 
-    told(story)
+    run_story(story)
 
 
 def executed(node: Led, height: int, arrived_s: float, time_s: float, *transactions: bytes) -> Any:
-    """A block of the first term, as it comes from execution."""
+    """Returns an executed block of the first term."""
     node.replica.arrivals.note(height, int(arrived_s * SECOND_US))
     header = SimpleNamespace(height=height, term=1, time_us=int(time_s * SECOND_US))
     return SimpleNamespace(header=header, transactions=transactions)
@@ -212,7 +212,7 @@ def test_who_sees_the_leader_hold_back_block_time_calls_for_another() -> None:
         watching.executed(executed(node, 3, 1_011, 1_011, b"one"))
         assert watching.warnings() == []
 
-    told(story)
+    run_story(story)
 
 
 def test_who_withholds_the_leaders_blocks_says_so_and_not_that_it_orders_nothing(
@@ -224,13 +224,15 @@ def test_who_withholds_the_leaders_blocks_says_so_and_not_that_it_orders_nothing
         node.replica.withheld = Withheld((1, BEFORE), 61 * SECOND_US)
         for now[0] in (0.0, 11.0):
             watching.look()
-        said = "before leads and dates its blocks 61 s ahead of this node's time"
-        assert [warning[: len(said)] for warning in watching.warnings()[:-1]] == [said]
+        expected_warning = "before leads and dates its blocks 61 s ahead of this node's time"
+        assert [warning[: len(expected_warning)] for warning in watching.warnings()[:-1]] == [
+            expected_warning
+        ]
         assert caplog.messages == ["blocks are withheld"]
         node.follow(term=2)
-        assert said not in watching.warnings()[0]
+        assert expected_warning not in watching.warnings()[0]
 
-    told(story)
+    run_story(story)
 
 
 def test_a_block_without_transactions_has_its_parents_time_and_says_nothing() -> None:
@@ -240,7 +242,7 @@ def test_a_block_without_transactions_has_its_parents_time_and_says_nothing() ->
             watching.executed(executed(node, height, arrived_s, 0))
         assert watching.warnings() == []
 
-    told(story)
+    run_story(story)
 
 
 def test_who_calls_with_a_majority_hears_the_leader_no_more_for_a_while_and_then_again() -> None:
@@ -282,7 +284,7 @@ def test_a_leader_that_a_majority_left_is_not_accused_at_once_when_it_comes_back
         assert node.core.leader == BEFORE
         assert ME not in watching.callers()
 
-    told(story)
+    run_story(story)
 
 
 def test_others_calls_do_not_make_a_node_leave_a_leader_it_has_nothing_against() -> None:
@@ -292,7 +294,7 @@ def test_others_calls_do_not_make_a_node_leave_a_leader_it_has_nothing_against()
         watching.received(NodeId("x"), LeadershipCall(term=1, leader_id=BEFORE))
         assert node.core.leader == BEFORE
 
-    told(story)
+    run_story(story)
 
 
 def test_who_hears_no_leader_for_long_calls_along_with_those_whom_one_leads() -> None:
@@ -308,7 +310,7 @@ def test_who_hears_no_leader_for_long_calls_along_with_those_whom_one_leads() ->
         watching.look()
         assert peer._leadership_call == call
 
-    told(story)
+    run_story(story)
 
 
 def test_a_node_that_calls_against_one_leader_after_another_is_logged_once(
@@ -321,7 +323,7 @@ def test_a_node_that_calls_against_one_leader_after_another_is_logged_once(
             watching.received(ME, LeadershipCall(term=2, leader_id=BEFORE))
         assert caplog.messages.count("a node calls for another leader") == 1
 
-    told(story)
+    run_story(story)
 
 
 def test_a_leader_hands_over_when_a_majority_calls() -> None:
@@ -362,4 +364,4 @@ def test_who_claims_to_lead_without_votes_is_named_by_status():
         now[0] += 61
         assert not watching.warnings()
 
-    told(story)
+    run_story(story)

@@ -1,4 +1,4 @@
-"""An operator has a node shut a member out, at once and over restarts, and sees what is left."""
+"""An operator shuts a member out, at once and across restarts, and sees which nodes remain."""
 
 import os
 from pathlib import Path
@@ -29,7 +29,7 @@ CONSORTIUM = Consortium("pair", (member(MINE, ME), member(THEIRS, BEFORE)), DEFA
 
 
 def running(folder: Path) -> ShuttingOut:
-    """A node of the two that order, connected to the other, as it comes up in this folder."""
+    """Starts, in this folder, one of two ordering nodes, connected to the other."""
     node = Led()
     node.connect()
     records = NodeRecords(ME, CONSORTIUM.peers, 0, insecure=True, shut_out=read(folder))

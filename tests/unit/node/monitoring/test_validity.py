@@ -1,4 +1,4 @@
-"""The warnings before a certificate's time is over."""
+"""The warnings before a transport certificate expires."""
 
 import logging
 
@@ -18,7 +18,7 @@ def record(*ends_us: int) -> Node:
 
 
 @pytest.mark.parametrize(
-    ("days_before", "said"),
+    ("days_before", "expected"),
     [
         (31, ""),
         (30, "counts for 30 more days"),
@@ -28,9 +28,9 @@ def record(*ends_us: int) -> Node:
         (-9, "does not count any more"),
     ],
 )
-def test_a_certificate_is_warned_about_from_thirty_days_on(days_before, said):
-    told = warning(record(END_US), END_US - days_before * DAY_US)
-    assert told.startswith(f"The certificate of a-1 {said}.") if said else told == ""
+def test_a_certificate_is_warned_about_from_thirty_days_on(days_before, expected):
+    actual = warning(record(END_US), END_US - days_before * DAY_US)
+    assert actual.startswith(f"The certificate of a-1 {expected}.") if expected else actual == ""
 
 
 def test_only_the_newest_certificate_counts():
@@ -42,8 +42,8 @@ def test_each_level_is_logged_once(caplog):
     watch, node = ValidityWatch(), record(END_US)
     for hour in range(40 * 24):
         watch.look(node, END_US - 35 * DAY_US + hour * (DAY_US // 24))
-    told = [entry.__dict__["days"] for entry in caplog.records]
-    assert told == [30, 7, 1, 0]
+    logged_days = [entry.__dict__["days"] for entry in caplog.records]
+    assert logged_days == [30, 7, 1, 0]
 
 
 def test_a_renewed_certificate_is_warned_about_anew(caplog):
