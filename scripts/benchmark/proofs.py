@@ -153,7 +153,9 @@ def _measured(chain: Chain, twins: int, times: int) -> list[Row]:
             f"twin, {PROPERTIES} properties": lambda: builder.twin_claim(PUMP),
             "one property": lambda: builder.property_claim(PUMP, b"reported/flow"),
             "absence": lambda: builder.absent_claim(TwinId("nobody")),
-            f"history, {UPDATES + 1} updates": lambda: history_claim(builder, PUMP),
+            f"history, {UPDATES + 1} updates": lambda: history_claim(
+                builder, PUMP, None, readable=lambda *_: True
+            ),
             "silence": lambda: builder.silence_claim(PUMP, head.height - 4, None),
             "transaction": lambda: transaction_claim(builder, updated),
         }

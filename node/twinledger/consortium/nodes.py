@@ -121,16 +121,18 @@ def read_node(node_id: str, value: CanonicalValue) -> Node:
             "disqualified": bool(disqualified),
             **other,
         } if other.keys() <= {"previous"}:
+            previous_key, previous_disqualified = _read_previous(other)
             return Node(
-                NodeId(node_id),
-                peer_address,
-                client_address,
-                voter,
-                witness_key,
-                log_key,
-                tuple(_read_certificate(each) for each in certificates),
-                disqualified,
-                *_read_previous(other),
+                node_id=NodeId(node_id),
+                peer_address=peer_address,
+                client_address=client_address,
+                voter=voter,
+                witness_key=witness_key,
+                log_key=log_key,
+                certificates=tuple(_read_certificate(each) for each in certificates),
+                disqualified=disqualified,
+                previous_key=previous_key,
+                previous_disqualified=previous_disqualified,
             )
         case _:
             raise record_damaged()

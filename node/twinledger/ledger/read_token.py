@@ -67,14 +67,14 @@ class ReadToken:
         except LedgerError as error:
             raise LedgerError(Code.TOKEN_REFUSED, f"it is no token: {error.detail}") from None
         return cls(
-            token.body,
-            token.signature,
-            body.chain_id,
-            body.node,
-            body.method,
-            identity,
-            body.issued_at_us,
-            body.expires_at_us,
+            body=token.body,
+            signature=token.signature,
+            chain_id=body.chain_id,
+            node=body.node,
+            method=body.method,
+            identity=identity,
+            issued_at_us=body.issued_at_us,
+            expires_at_us=body.expires_at_us,
         )
 
     def check(self, chain_id: bytes, node_names: Collection[str], method: str) -> None:

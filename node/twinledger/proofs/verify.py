@@ -169,14 +169,14 @@ def _verify_from(bundle: Bundle, trust: TrustState) -> Proven:
         trusted = _advanced(trust, claim, checked, head)
     count, quorum = len(witnesses.witnesses), witnesses.quorum
     return Proven(
-        claim.kind,
-        trust.chain_id,
-        certificate,
-        count,
-        quorum,
-        checked,
-        trusted,
-        trust.recovery,
+        kind=claim.kind,
+        chain_id=trust.chain_id,
+        certificate=certificate,
+        witnesses=count,
+        quorum=quorum,
+        claim=checked,
+        trusted=trusted,
+        recovery=trust.recovery,
     )
 
 

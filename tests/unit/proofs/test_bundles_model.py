@@ -75,7 +75,9 @@ def test_what_verifies_is_what_was_done(script: list[Step], data: st.DataObject)
     whole = verify(builder.bundle(builder.twin_claim(twin, height)), chain_id).claim.facts["twin"]
     assert whole["version"] == len(done)
     assert [leaf["value"] for leaf in whole["properties"]] == [float(done[-1][1])]
-    passport = verify(builder.bundle(history_claim(builder, twin, height)), chain_id)
+    passport = verify(
+        builder.bundle(history_claim(builder, twin, height, readable=lambda *_: True)), chain_id
+    )
     assert [each["height"] for each in passport.claim.facts["updates"]] == [h for h, _ in done]
     first = data.draw(st.integers(done[0][0], height))
     if first < height and model.upto(twin, first) == done:

@@ -207,7 +207,10 @@ def test_pruned_bodies_leave_count_and_order_provable():
     ledger.append(ledger.sign(update("pump-7", set_("flow", 3.0))))
     ledger.pruned_below = 3
     builder = ledger.builder()
-    proven = verify(builder.bundle(history_claim(builder, PUMP)), ledger.genesis.chain_id)
+    proven = verify(
+        builder.bundle(history_claim(builder, PUMP, None, readable=lambda *_: True)),
+        ledger.genesis.chain_id,
+    )
     assert [each["pruned"] for each in proven.claim.facts["updates"]] == [True, True, False]
     assert "The content of 2 updates is PRUNED." in proven.sentences
     with refused(Code.PRUNED, "3"):

@@ -15,25 +15,12 @@ class ExampledCommand(click.Command):
 
     def format_epilog(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Ends the help with the example."""
-        _write_example(self.example, formatter)
+        with formatter.section("Example"):
+            for line in self.example.strip("\n").splitlines():
+                formatter.write(f"  {line}".rstrip() + "\n")
 
 
-class ExampledGroup(click.Group):
+class ExampledGroup(ExampledCommand, click.Group):
     """A group with an example, whose commands have examples too."""
 
     command_class = ExampledCommand
-
-    def __init__(self, *args: Any, example: str = "", **kwargs: Any) -> None:
-        """`example` is shown line by line, never wrapped."""
-        super().__init__(*args, **kwargs)
-        self.example = example
-
-    def format_epilog(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Ends the help with the example."""
-        _write_example(self.example, formatter)
-
-
-def _write_example(example: str, formatter: click.HelpFormatter) -> None:
-    with formatter.section("Example"):
-        for line in example.strip("\n").splitlines():
-            formatter.write(f"  {line}".rstrip() + "\n")

@@ -78,17 +78,19 @@ def _twin(
         for leaf in leaves
     ]
     return Twin(
-        twin.twin_id,
-        twin.model,
-        twin.owner,
-        twin.version,
-        twin.history_head,
-        twin.retired,
-        twin.successor_id,
-        tuple(_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
-        tuple(_relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP),
-        height,
-        partial,
+        id=twin.twin_id,
+        model=twin.model,
+        owner=twin.owner,
+        version=twin.version,
+        history_head=twin.history_head,
+        retired=twin.retired,
+        successor=twin.successor_id,
+        properties=tuple(_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
+        relationships=tuple(
+            _relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP
+        ),
+        height=height,
+        partial=partial,
     )
 
 
@@ -131,14 +133,14 @@ def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None
     _check_index(claim, reported.index)
     header, receipt = BlockHeader.decode(claim.block.header), _receipt(claim)
     proven = TransactionReceipt(
-        receipt.transaction_id,
-        header.height,
-        reported.index,
-        receipt.outcome,
-        receipt.events,
-        header.time_us,
-        None if receipt.committed else reported.code,
-        None if receipt.committed else reported.failed_operation,
+        transaction_id=receipt.transaction_id,
+        height=header.height,
+        index=reported.index,
+        outcome=receipt.outcome,
+        events=receipt.events,
+        block_time_us=header.time_us,
+        code=None if receipt.committed else reported.code,
+        failed_operation=None if receipt.committed else reported.failed_operation,
     )
     if proven != reported:
         raise LedgerError(Code.ANSWER_UNPROVEN, "another receipt is proven than was answered")

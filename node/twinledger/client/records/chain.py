@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from twinledger.client.records.receipts import Cursor
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.receipt import Receipt, Refusal
@@ -40,11 +39,6 @@ class Block:
     def height(self) -> int:
         """Its height; 0 is genesis."""
         return self.header.height
-
-    @property
-    def end(self) -> Cursor:
-        """The cursor after its last transaction."""
-        return Cursor(self.height, max(0, len(self.transactions) - 1))
 
     def refusal(self, index: int) -> Refusal | None:
         """Returns the node's reason why a transaction had no effect; None if it had one."""

@@ -100,14 +100,16 @@ class TransactionReceipt:
         except ValueError as error:
             raise LedgerError(Code.ANSWER_UNPROVEN, f"its receipt is unreadable: {error}") from None
         return cls(
-            message.transaction_id,
-            message.height,
-            message.index,
-            outcome,
-            events,
-            message.block_time_us,
-            message.code or None,
-            message.failed_operation if message.HasField("failed_operation") else None,
+            transaction_id=message.transaction_id,
+            height=message.height,
+            index=message.index,
+            outcome=outcome,
+            events=events,
+            block_time_us=message.block_time_us,
+            code=message.code or None,
+            failed_operation=message.failed_operation
+            if message.HasField("failed_operation")
+            else None,
         )
 
 

@@ -93,17 +93,17 @@ class Twin:
     def from_message(cls, message: twin_service_pb2.Twin, height: int) -> "Twin":
         """Converts the protobuf message."""
         return cls(
-            message.twin_id,
-            message.model,
-            message.owner,
-            message.version,
-            message.history_head,
-            message.retired,
-            message.successor_id or None,
-            tuple(_property(each) for each in message.properties),
-            tuple(_relationship(each) for each in message.relationships),
-            height,
-            message.partial,
+            id=message.twin_id,
+            model=message.model,
+            owner=message.owner,
+            version=message.version,
+            history_head=message.history_head,
+            retired=message.retired,
+            successor=message.successor_id or None,
+            properties=tuple(_property(each) for each in message.properties),
+            relationships=tuple(_relationship(each) for each in message.relationships),
+            height=height,
+            partial=message.partial,
         )
 
 

@@ -104,15 +104,15 @@ class Proposal:
                 "decided_height": int(decided_height),
             } if status in set(Status):
                 return cls(
-                    number,
-                    _read_change(change),
-                    ground,
-                    IdentityName(proposer),
-                    height,
-                    expires_at.us,
-                    {MemberName(name): vote is True for name, vote in votes.items()},
-                    Status(status),
-                    decided_height,
+                    number=number,
+                    change=_read_change(change),
+                    ground=ground,
+                    proposer=IdentityName(proposer),
+                    height=height,
+                    expires_at_us=expires_at.us,
+                    votes={MemberName(name): vote is True for name, vote in votes.items()},
+                    status=Status(status),
+                    decided_height=decided_height,
                 )
             case _:
                 raise _damaged()

@@ -72,16 +72,16 @@ def _read_update_node(message: governance_pb2.UpdateNode, _limits: Limits) -> Up
     if removed is not None and len(removed) != HASH_SIZE:
         raise _bad_node("remove_certificate is a SHA-256")
     return UpdateNode(
-        _node_id(message.node_id),
-        optional(message, "peer_address"),
-        optional(message, "client_address"),
-        optional(message, "witness_key"),
-        optional(message, "log_key"),
-        _certificate(message),
-        removed,
-        read_endorsement(message),
-        message.witness_key_proof,
-        message.log_key_proof,
+        node_id=_node_id(message.node_id),
+        peer_address=optional(message, "peer_address"),
+        client_address=optional(message, "client_address"),
+        witness_key=optional(message, "witness_key"),
+        log_key=optional(message, "log_key"),
+        add_certificate=_certificate(message),
+        remove_certificate=removed,
+        endorsement=read_endorsement(message),
+        witness_key_proof=message.witness_key_proof,
+        log_key_proof=message.log_key_proof,
     )
 
 

@@ -116,14 +116,14 @@ class RecoveryFile:
         if _JSON.whole(content["format"], "format", 0, INT_MAX) != FORMAT:
             raise _JSON.refusal(f"this version reads format {FORMAT}")
         recovery = cls(
-            raw,
-            file.body,
-            file.lines,
-            _JSON.hex_key(content["chain_id"], "chain_id"),
-            _JSON.whole(content["epoch"], "epoch", 1, INT_MAX),
-            _read_fork(content["fork"]),
-            _read_statements(content["statements"]),
-            _read_members(content["members"]),
+            raw=raw,
+            body=file.body,
+            signatures=file.lines,
+            chain_id=_JSON.hex_key(content["chain_id"], "chain_id"),
+            epoch=_JSON.whole(content["epoch"], "epoch", 1, INT_MAX),
+            fork=_read_fork(content["fork"]),
+            statements=_read_statements(content["statements"]),
+            members=_read_members(content["members"]),
         )
         _check_consistent(recovery, content["may_be_lost"])
         return recovery

@@ -99,14 +99,14 @@ class _Audit:
             with ThreadPoolExecutor() as checks:
                 replay = self._stores(genesis, checks)
         return Report(
-            record.node_id if record else "",
-            record.chain_id if record else b"",
-            replay.start if replay else 0,
-            replay.height if replay else 0,
-            replay.transactions if replay else 0,
-            time.monotonic() - started,
-            self.findings,
-            tuple(self.notes),
+            node_id=record.node_id if record else "",
+            chain_id=record.chain_id if record else b"",
+            start=replay.start if replay else 0,
+            height=replay.height if replay else 0,
+            transactions=replay.transactions if replay else 0,
+            seconds=time.monotonic() - started,
+            findings=self.findings,
+            notes=tuple(self.notes),
         )
 
     # The files beside the stores.

@@ -47,8 +47,6 @@ A table begins with its records. They are followed by a filter, whose damage Lev
 because it can do without; in the smallest tables the filter lies in the middle.
 """
 _CACHE_BYTES: Final = 1 << 20
-_BEYOND_EVERY_KEY: Final = b"\xff"
-_STEPS: Final = 1000
 
 
 @dataclass(frozen=True, slots=True)

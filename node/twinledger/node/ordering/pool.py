@@ -126,14 +126,14 @@ class Pool:
         self._next.get(account.party, {}).pop(account.through, None)
         backlog_s = _ORDERED_S * self._used[()] / _WHOLE
         pending = Pending(
-            transaction_id,
-            raw,
-            expires_at_us,
-            work,
-            account,
-            part,
-            self.now_s(),
-            backlog_s,
+            id=transaction_id,
+            raw=raw,
+            expires_at_us=expires_at_us,
+            work=work,
+            account=account,
+            part=part,
+            arrived_s=self.now_s(),
+            backlog_s=backlog_s,
             number=next(self._numbers),
         )
         self._pending[transaction_id] = pending

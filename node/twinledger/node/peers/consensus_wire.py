@@ -125,14 +125,14 @@ def _decode_append(
         rolling = entry.hash
         entries.append(entry)
     return Append(
-        sender,
-        recipient,
-        term,
-        Index(wire.previous_index),
-        Term(wire.previous_term),
-        previous_hash,
-        tuple(entries),
-        Index(wire.commit),
+        sender=sender,
+        recipient=recipient,
+        term=term,
+        previous_index=Index(wire.previous_index),
+        previous_term=Term(wire.previous_term),
+        previous_hash=previous_hash,
+        entries=tuple(entries),
+        commit=Index(wire.commit),
     )
 
 

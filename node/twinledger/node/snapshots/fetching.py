@@ -125,11 +125,15 @@ class SnapshotFetcher:
         self._failed = offer.sender, pause_s
         return _PAUSE_FULL_S if error.code is Code.DISK_LOW else pause_s
 
-    async def _fetch(self, offer: SnapshotToInstall) -> SnapshotFiles | None:
-        """Downloads the missing chunks; returns None if the offer changed meanwhile."""
+    def _sender_of(self, offer: SnapshotToInstall) -> Peer:
         peer = self.replica.transport.peers.get(offer.sender)
         if peer is None:
             raise LedgerError(Code.PEER_UNKNOWN, offer.sender)
+        return peer
+
+    async def _fetch(self, offer: SnapshotToInstall) -> SnapshotFiles | None:
+        """Downloads the missing chunks; returns None if the offer changed meanwhile."""
+        peer = self._sender_of(offer)
         reader = _PartReader(offer.sender, lambda: self.replica.core.leader)
         files = await asyncio.to_thread(self.folder.snapshots.begun, offer.snapshot.data)
         if files is None:
@@ -181,9 +185,7 @@ class SnapshotFetcher:
             raise snapshot_invalid("it is of another chain")
         genesis, check_room = self.folder.genesis, self.folder.snapshots.check_room
         await loop.run_in_executor(self.thread, prepare_switch, path, genesis, files, check_room)
-        peer = self.replica.transport.peers.get(offer.sender)
-        if peer is None:
-            raise LedgerError(Code.PEER_UNKNOWN, offer.sender)
+        peer = self._sender_of(offer)
         certificates = await check_certified(peer, peer.hello(), path / "chain.new", files.manifest)
         await loop.run_in_executor(self.thread, write_certificates, files.path, certificates)
         if not self.replica.halt_for(offer):

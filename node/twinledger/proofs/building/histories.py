@@ -30,15 +30,11 @@ _PAGE = 1_000
 _ITEM_BYTES = 100
 
 
-def _everything(_height: int, _index: int) -> bool:
-    return True
-
-
 def history_claim(
     builder: Builder,
     twin_id: TwinId,
-    height: int | None = None,
-    readable: Callable[[int, int], bool] = _everything,
+    height: int | None,
+    readable: Callable[[int, int], bool],
 ) -> HistoryClaim:
     """Returns a twin's passport as of a block.
 

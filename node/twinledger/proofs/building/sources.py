@@ -63,11 +63,6 @@ class ProvenPart(Protocol):
 class ProvenChain(Protocol):
     """A snapshot of a chain. Reading pruned data raises PRUNED, which names a height."""
 
-    @property
-    def size(self) -> int:
-        """The number of blocks, genesis included."""
-        ...
-
     def header_bytes(self, height: int) -> bytes:
         """Returns a block's header."""
         ...

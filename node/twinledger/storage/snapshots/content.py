@@ -116,14 +116,14 @@ def take_snapshot(
     height = position.index
     invariant(chain.applied_height == height, "a snapshot is of the height it says")
     manifest = Manifest(
-        chain_id,
-        height,
-        position.term,
-        position.hash,
-        chain.header(height).hash(),
-        load_configuration(chain).encode(),
-        b"",
-        (),
+        chain_id=chain_id,
+        height=height,
+        term=position.term,
+        entry_hash=position.hash,
+        header_hash=chain.header(height).hash(),
+        configuration=load_configuration(chain).encode(),
+        kinds=b"",
+        chunks=(),
     )
     earlier = _earlier(folder, chain)
     writer = folder.start_writing()

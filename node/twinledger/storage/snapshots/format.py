@@ -99,7 +99,14 @@ class Manifest:
                         for start in range(0, len(chunks), _HASH_BYTES)
                     )
                     return cls(
-                        chain_id, height, term, entry_hash, header_hash, configuration, kinds, split
+                        chain_id=chain_id,
+                        height=height,
+                        term=term,
+                        entry_hash=entry_hash,
+                        header_hash=header_hash,
+                        configuration=configuration,
+                        kinds=kinds,
+                        chunks=split,
                     )
         raise snapshot_invalid("its manifest is not well-formed")
 

@@ -94,7 +94,18 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     twin_id = operation.twin_id
     if find_twin(state, twin_id) is not None:
         raise LedgerError(Code.TWIN_EXISTS, twin_id)
-    unborn = Twin(twin_id, operation.model, owner, 0, ZERO_HASH, False, None, 0, EMPTY, 0)
+    unborn = Twin(
+        twin_id=twin_id,
+        model=operation.model,
+        owner=owner,
+        version=0,
+        history_head=ZERO_HASH,
+        retired=False,
+        successor_id=None,
+        property_count=0,
+        property_root=EMPTY,
+        property_height=0,
+    )
     count = _change_properties(unborn, operation, state, context)
     return store_update(state, unborn, context, EventKind.TWIN_CREATED, count)
 
