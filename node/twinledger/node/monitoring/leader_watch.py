@@ -9,6 +9,7 @@ hands over. docs/consensus.md, "A leader that censors", explains why one node ca
 import asyncio
 import logging
 import time
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -19,18 +20,50 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
 from twinledger.node.monitoring.leader_calls import REPEAT_S, LeaderCalls, enough
 from twinledger.node.monitoring.order_alarm import Alarm, Leadership, OrderAlarm
-from twinledger.node.monitoring.repeat_alarm import RepeatAlarm
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.transport import Peer
 from twinledger.v1.peer_service_pb2 import LeadershipCall
 
+_EVENTS_MAX: Final = 10_000
 _LOOK_S: Final = 0.2
 _OPERATORS_CALL_S: Final = 60.0
 """How long an operator's call lasts."""
 
 logger = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class RepeatAlarm:
+    """Detects a node that does too often what honest nodes do occasionally.
+
+    The caller passes times, in monotonic seconds.
+
+    Attributes:
+        within_s: How long an event counts.
+        times: The number of events within that time that raises the alarm.
+    """
+
+    within_s: float
+    times: int
+    _seen: deque[tuple[float, NodeId]] = field(default_factory=lambda: deque(maxlen=_EVENTS_MAX))
+    _raised: set[NodeId] = field(default_factory=set)
+
+    def note(self, now_s: float, node: NodeId, times: int = 1) -> bool:
+        """Counts a node's event; returns whether that raises a new alarm."""
+        self._seen.extend([(now_s, node)] * min(times, self.times))
+        previous, self._raised = self._raised, set(self.standing(now_s))
+        return node in self._raised - previous
+
+    def standing(self, now_s: float) -> dict[NodeId, int]:
+        """Returns the nodes with too many recent events, and their counts."""
+        while self._seen and now_s - self._seen[0][0] >= self.within_s:
+            self._seen.popleft()
+        counts = dict[NodeId, int]()
+        for _, node in self._seen:
+            counts[node] = counts.get(node, 0) + 1
+        return {node: count for node, count in sorted(counts.items()) if count >= self.times}
 
 
 @dataclass(slots=True)

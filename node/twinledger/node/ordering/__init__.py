@@ -12,6 +12,6 @@ Read in the order that a transaction travels:
 5. `applier` executes the committed block, which `decoded_blocks` has kept since its arrival.
 6. `feed` wakes the callers who wait for it.
 
-Beside that path: `reads` (linearizable reads), `reconfiguration` (changes of the voters), `bans`
-(leaders that this node no longer follows) and `arrivals` (when entries reached the log).
+Beside that path: `reads` (linearizable reads), `reconfiguration` (changes of the voters) and `bans`
+(leaders that this node no longer follows).
 """

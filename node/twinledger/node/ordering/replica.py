@@ -8,6 +8,7 @@ or of the core stops the node and is never retried.
 import asyncio
 import logging
 import math
+from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
@@ -28,13 +29,14 @@ from twinledger.consensus import (
 from twinledger.ledger.limits import Limits
 from twinledger.node.clock import Clock
 from twinledger.node.open_files import when_files_open
-from twinledger.node.ordering.arrivals import Arrivals
 from twinledger.node.ordering.bans import LeaderBans
 from twinledger.node.ordering.decoded_blocks import DecodedBlocks
 from twinledger.node.peers.transport import Transport
 from twinledger.storage.folder.peer_memory import PeerMemory
 from twinledger.storage.log.store import LogStore
 
+_GRAIN_US: Final = 1_000_000
+"""The resolution: entries that arrive within this interval get the time of its start."""
 _ROUND_TRIPS_EVERY_S: Final = 0.5
 """How often the core gets the round-trip times to the other nodes, which seldom change."""
 
@@ -63,6 +65,30 @@ class ReplicaCallbacks:
     """Called after entries became durable on this node."""
     agreed_size: Callable[[], int]
     """Returns the size up to which other nodes have executed the ledger."""
+
+
+@dataclass(slots=True)
+class Arrivals:
+    """The times at which entries reached the log, against which a leader's block times are checked.
+
+    A leader may leave any number of entries uncommitted, so no record is kept per entry: only marks
+    of a first index and its arrival time by this node's clock, about one per second.
+    """
+
+    _marks: deque[tuple[int, int]] = field(default_factory=deque)
+
+    def note(self, first: int, now_us: int) -> None:
+        """Records that the entries from index `first` on arrived now, replacing older marks."""
+        while self._marks and self._marks[-1][0] >= first:
+            self._marks.pop()
+        if not self._marks or abs(now_us - self._marks[-1][1]) >= _GRAIN_US:
+            self._marks.append((first, now_us))
+
+    def take(self, index: int) -> int | None:
+        """Returns an entry's arrival time, if known, and drops the marks before it."""
+        while len(self._marks) > 1 and self._marks[1][0] <= index:
+            self._marks.popleft()
+        return self._marks[0][1] if self._marks and self._marks[0][0] <= index else None
 
 
 @dataclass(slots=True, kw_only=True)

@@ -13,9 +13,8 @@ from twinledger.consensus import Configuration, Heartbeat, Index, NodeId, Term
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
 from twinledger.node.monitoring.leader_calls import LeaderCalls, enough
-from twinledger.node.monitoring.leader_watch import LeaderWatch
+from twinledger.node.monitoring.leader_watch import LeaderWatch, RepeatAlarm
 from twinledger.node.monitoring.order_alarm import OrderAlarm
-from twinledger.node.monitoring.repeat_alarm import RepeatAlarm
 from twinledger.node.ordering.pool import Pending
 from twinledger.node.ordering.replica import Withheld
 from twinledger.node.ordering.turns import Account

@@ -1,6 +1,6 @@
 """The arrival times of entries are known, however many a leader leaves uncommitted."""
 
-from twinledger.node.ordering.arrivals import Arrivals
+from twinledger.node.ordering.replica import Arrivals
 
 SECOND_US = 1_000_000
 
