@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.state import SortedState, StateView
@@ -37,6 +39,12 @@ def load_active_twin(state: StateView, twin_id: TwinId) -> Twin:
     if twin.retired:
         raise LedgerError(Code.TWIN_RETIRED, twin_id)
     return twin
+
+
+def twins(state: SortedState, prefix: str = "") -> Iterator[Twin]:
+    """Yields the twins whose ids begin with the prefix, in byte order of their ids."""
+    for key, raw in state.scan(state_keys.TWINS + prefix.encode()):
+        yield Twin.decode(TwinId(key[len(state_keys.TWINS) :].decode()), raw)
 
 
 def properties(state: SortedState, twin_id: TwinId) -> tuple[Property, ...]:

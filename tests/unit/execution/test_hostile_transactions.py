@@ -4,7 +4,7 @@ A failure prints the seed that it happened with; the same seed does the same aga
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
@@ -24,11 +24,8 @@ from twinledger.execution.overlay import Overlay
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
-from twinledger.ledger.state import SortedState
-from twinledger.twins import state_keys
 from twinledger.twins.policy import Policy
-from twinledger.twins.reading import properties, relationships
-from twinledger.twins.records import Twin
+from twinledger.twins.reading import properties, relationships, twins
 from twinledger.twins.state_kinds import StateLeafKind, kind_of
 
 SEEDS: Final = 100
@@ -37,12 +34,6 @@ BLOCKS: Final = 6
 """Of a seed. Then the chain begins again, for what is left of it has little more to decide."""
 TRANSACTIONS: Final = 8
 """Of a block."""
-
-
-def twins(state: SortedState) -> Iterator[Twin]:
-    """Yields all twins, in byte order of their ids."""
-    for key, raw in state.scan(state_keys.TWINS):
-        yield Twin.decode(TwinId(key[len(state_keys.TWINS) :].decode()), raw)
 
 
 def check_state(chain: Chain) -> None:

@@ -66,8 +66,7 @@ from twinledger.storage.snapshots.content import (
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.format import Manifest, Pair, snapshot_invalid
 from twinledger.twins.history import next_head
-from twinledger.twins.records import Twin
-from twinledger.twins.state_keys import TWINS
+from twinledger.twins.reading import twins
 from twinledger.twins.state_kinds import (
     StateKind,
     StateLeafKind,
@@ -211,7 +210,7 @@ class _Installation:
     def _build_twin_trees(self) -> None:
         """Builds each twin's tree, and checks its root against the twin's record."""
         leaf_count = 0
-        for twin in self._twins():
+        for twin in twins(self._chain):
             leaves = twin_leaves(self._chain.scan, twin.twin_id)
             empty = Branch(EMPTY, 0)
             done = update_tree(self._pages, twin.twin_id, empty, twin.property_height, leaves)
@@ -222,10 +221,6 @@ class _Installation:
             leaf_count += len(leaves)
         if leaf_count != sum(1 for _ in self._state_of(TwinLeafKind)):
             raise snapshot_invalid("it has properties of unknown twins")
-
-    def _twins(self) -> Iterator[Twin]:
-        for key, raw in self._chain.scan(TWINS):
-            yield Twin.decode(TwinId(key[len(TWINS) :].decode()), raw)
 
     def _state_of(self, sort: type[StateKind]) -> Iterator[Pair]:
         """Yields the records of the state whose kinds are of one sort. Refuses unknown kinds."""
@@ -299,7 +294,7 @@ class _Installation:
     def _histories(self) -> Iterator[Change]:
         """Checks each twin's updates against its history head; yields transactions' locations."""
         expected = 0
-        for twin in self._twins():
+        for twin in twins(self._chain):
             expected += twin.version
             head, version = domains.ZERO_HASH, 0
             prefix = updates_prefix(twin.twin_id)
