@@ -146,7 +146,7 @@ async def part(devnet: Devnet, evil: EvilPeer) -> None:
 
 
 async def have_it_elected(devnet: Devnet, evil: EvilPeer) -> None:
-    """Stops the leader, until two nodes are left that cannot order without the evil peer."""
+    """Kills the leader, so that the two other nodes must elect the evil peer, and restarts it."""
     evil.elected.clear()
     leader = await devnet.kill(await one_leader(devnet.layout))
     async with asyncio.timeout(WITHIN_S):

@@ -159,7 +159,7 @@ async def utility_1_leads(devnet: Devnet) -> None:
 
 
 async def regulator_1_lied(devnet: Devnet) -> None:
-    """Sets up evidence.md: the others have evidence against it, and it now runs honestly."""
+    """Sets up docs/operations/evidence.md: the others hold evidence; the liar is now honest."""
     layout = devnet.layout
     *others, liar = layout.nodes
     assert liar.name == "regulator-1"
