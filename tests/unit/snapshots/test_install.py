@@ -52,7 +52,7 @@ Records = dict[bytes, bytes]
 
 
 def installed(path: Path, files: SnapshotFiles, grown: Chain) -> ChainStore:
-    install_chain(path, files, grown.stores.chain.header_bytes(0), NoBodies())
+    install_chain(path, files, grown.stores.chain.header_bytes(0), NoBodies(), check_room=None)
     return ChainStore.open(path, grown.stores.log)
 
 

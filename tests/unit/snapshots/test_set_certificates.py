@@ -91,7 +91,7 @@ def joined(path: Path, old: Chain, files: SnapshotFiles) -> Chain:
     shutil.copytree(files.path, path / "snapshots" / files.path.name)
     own = SnapshotFolder(path / "snapshots").newest()
     assert own is not None
-    prepare_switch(path, old.genesis.raw, own)
+    prepare_switch(path, old.genesis.raw, own, check_room=None)
     commit_switch(path, own)
     return Chain.open(path)
 
@@ -165,7 +165,7 @@ def test_a_snapshot_with_a_change_that_nobody_certified_is_refused(
 
 
 def prepare_switch_into(path: Path, old: Chain, files: SnapshotFiles) -> None:
-    prepare_switch(path, old.genesis.raw, files)
+    prepare_switch(path, old.genesis.raw, files, check_room=None)
 
 
 def test_the_file_is_read_as_it_was_written_and_nothing_else_is(old: Chain) -> None:

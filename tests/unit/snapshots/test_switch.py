@@ -49,7 +49,7 @@ def prepared(grown: Chain, taken: SnapshotFiles, behind: Path) -> SnapshotFiles:
     files = SnapshotFolder(behind / "snapshots").incoming(taken.manifest_bytes)
     for number in range(len(taken.manifest.chunks)):
         files.keep(number, taken.chunk(number))
-    prepare_switch(behind, grown.genesis.raw, files)
+    prepare_switch(behind, grown.genesis.raw, files, check_room=None)
     return files
 
 
@@ -144,7 +144,7 @@ def test_a_snapshot_that_does_not_verify_leaves_the_folder_as_it_was(
 ) -> None:
     files = remade(taken, tmp_path, flip(receipts_key(60)))
     with pytest.raises(LedgerError) as raised:
-        prepare_switch(behind, grown.genesis.raw, files)
+        prepare_switch(behind, grown.genesis.raw, files, check_room=None)
     assert raised.value.code is Code.SNAPSHOT_INVALID
     assert state(behind) == OLD
 

@@ -75,7 +75,7 @@ class Replay:
             StorageFailure: the disk refused.
         """
         header = genesis_block(genesis).header_bytes
-        install_chain(folder / "expected", files, header, NoBodies())
+        install_chain(folder / "expected", files, header, NoBodies(), check_room=None)
         database = Database(folder / "expected", REBUILD_CHAIN, cache_bytes=_CACHE_BYTES)
         chain = ChainStore(database, NoBodies(), kept_heights)
         chain.resume()

@@ -226,7 +226,7 @@ class DataFolder:
         newest = self.snapshots.newest()
         if newest is None or newest.manifest.height < log.oldest - 1:
             raise damaged("The chain is gone, and the log no longer reaches back to its beginning")
-        prepare_switch(self.path, self.genesis, newest)
+        prepare_switch(self.path, self.genesis, newest, check_room=None)
         swap_chain(self.path)
 
     def _complete_book(self, heads: HeadBook, chain: ChainStore) -> None:

@@ -89,7 +89,7 @@ def install_chain(
     files: SnapshotFiles,
     genesis_header: bytes,
     bodies: Bodies,
-    check_room: Callable[[], None] | None = None,
+    check_room: Callable[[], None] | None,
 ) -> None:
     """Builds a chain in a folder that does not exist yet. It is synced when this returns.
 

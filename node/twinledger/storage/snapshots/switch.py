@@ -33,7 +33,7 @@ def prepare_switch(
     folder: Path,
     genesis: bytes,
     files: SnapshotFiles,
-    check_room: Callable[[], None] | None = None,
+    check_room: Callable[[], None] | None,
 ) -> None:
     """Verifies the whole snapshot and builds its chain beside the current one.
 
@@ -75,7 +75,7 @@ def begin_with(folder: Path, genesis: bytes, files: SnapshotFiles) -> None:
         StorageFailure: the disk failed or is full.
     """
     copy = SnapshotFolder(folder / "snapshots").copy(files)
-    prepare_switch(folder, genesis, copy)
+    prepare_switch(folder, genesis, copy, check_room=None)
     commit_switch(folder, copy)
 
 

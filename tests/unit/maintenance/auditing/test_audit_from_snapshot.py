@@ -54,7 +54,7 @@ def joined(path: Path) -> Path:
     assert copy.exists()
     own = SnapshotFolder(path / "snapshots").newest()
     assert own is not None
-    prepare_switch(path, other.genesis.raw, own)
+    prepare_switch(path, other.genesis.raw, own, check_room=None)
     commit_switch(path, own)
     chain = Chain.open(path)
     chain.grow(40, twins=3)  # of the other twins, pages from before the snapshot are left
