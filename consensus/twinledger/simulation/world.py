@@ -145,6 +145,6 @@ class World:
 
     def _retire_removed(self) -> None:
         """Switches off every node whose removal is committed, as its operator eventually would."""
-        for node in self.observer.reference.departed:
+        for node in sorted(self.observer.reference.departed):  # not in the order of hashes
             if not self.context.processes[node].retired:
                 self.lifecycle.retire(self.context.processes[node])
