@@ -11,6 +11,7 @@ from twinledger.client.twins import Twins
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGES = sorted([ROOT / "README.md", ROOT / "CHANGELOG.md", *(ROOT / "docs").rglob("*.md")])
+SOURCES = [ROOT, *(ROOT / top / "twinledger" for top in ("node", "consensus", "proto"))]
 LINK = re.compile(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)")
 
 
@@ -46,3 +47,24 @@ def test_the_python_example_names_what_the_sdk_has() -> None:
     called = re.findall(r"ledger\.twins\.(\w+)\(", example)
     assert len(called) >= 3
     assert all(hasattr(Twins, name) for name in called)
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+def test_every_source_file_that_a_page_names_exists(page: Path) -> None:
+    paths = re.findall(r"`(\w+(?:/\w+)+\.py)`", page.read_text())
+    assert [path for path in paths if not any((root / path).exists() for root in SOURCES)] == []
+
+
+@pytest.mark.parametrize("name", ["README.md", "extending.md"])
+def test_every_class_and_method_that_the_architecture_names_exists(name: str) -> None:
+    files = [file for root in SOURCES[1:] for file in root.rglob("*.py*") if file.suffix != ".pyc"]
+    defined = {
+        named
+        for file in files
+        for node in ast.parse(file.read_text()).body
+        if isinstance(node, ast.ClassDef)
+        for named in (node.name, *(f"{node.name}.{getattr(m, 'name', '')}" for m in node.body))
+    }
+    text = (ROOT / "docs" / "architecture" / name).read_text()
+    named = set(re.findall(r"`([A-Z][a-z]\w*(?:\.\w+)?)`", text))
+    assert named - defined == named & {"Submit", "ForwardTransactions", "Operation.kind"}
