@@ -33,7 +33,7 @@ from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.log.store import LogStore
 from twinledger.twins.reading import find_twin
-from twinledger.twins.records import Origin, Twin, encode_property
+from twinledger.twins.records import Origin, TwinRecord, encode_property
 from twinledger.twins.state_keys import property_key, twin_key
 
 GENESIS_HASH = bytes(32)
@@ -194,9 +194,9 @@ def _block_of(
     return draft
 
 
-def _new_twin(twin_id: TwinId) -> Twin:
+def _new_twin(twin_id: TwinId) -> TwinRecord:
     owner, zero = MemberName("utility"), bytes(32)
-    return Twin(twin_id, "", owner, 0, zero, False, None, len(PROPERTIES), EMPTY, 0)
+    return TwinRecord(twin_id, "", owner, 0, zero, False, None, len(PROPERTIES), EMPTY, 0)
 
 
 if __name__ == "__main__":

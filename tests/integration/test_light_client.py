@@ -12,10 +12,10 @@ from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, Ledger, Profile, Role, Wait, connect
 from twinledger.client import operations as op
-from twinledger.client.twins import Direction
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
+from twinledger.queries.trace import Direction
 
 Item = TypeVar("Item")
 

@@ -32,7 +32,7 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client import proofs as ask
-from twinledger.client.twins import Direction
+from twinledger.queries.trace import Direction
 from twinledger.twins.state_keys import TWINS
 from twinledger.v1 import ledger_service_pb2
 

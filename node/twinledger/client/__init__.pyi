@@ -40,7 +40,6 @@ from twinledger.client.records.twins import TwinUpdate as TwinUpdate
 from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
 from twinledger.client.sending.window import TransactionResult as TransactionResult
-from twinledger.client.twins import Direction as Direction
 from twinledger.client.wire import PropertyValue as PropertyValue
 from twinledger.client.wire import Value as Value
 from twinledger.consortium.identities import IdentityRecord as IdentityRecord
@@ -59,6 +58,7 @@ from twinledger.ledger.receipt import EventKind as EventKind
 from twinledger.ledger.receipt import Outcome as Outcome
 from twinledger.ledger.receipt import Receipt as Receipt
 from twinledger.ledger.roles import Role as Role
+from twinledger.queries.trace import Direction as Direction
 from twinledger.twins.access import Ground as Ground
 from twinledger.twins.access_rules import Effect as Effect
 from twinledger.twins.access_rules import Permission as Permission

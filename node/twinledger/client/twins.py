@@ -2,7 +2,6 @@
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from datetime import datetime
-from enum import Enum
 
 from twinledger.client import operations, wire
 from twinledger.client.reading.verified_reads import Reads
@@ -10,16 +9,10 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
+from twinledger.queries.trace import Direction
 from twinledger.v1 import twin_service_pb2
 
 _PAGE_SIZE = 500
-
-
-class Direction(Enum):
-    """The direction in which a trace follows relationships."""
-
-    DOWNSTREAM = "downstream"
-    UPSTREAM = "upstream"
 
 
 _DIRECTIONS = {

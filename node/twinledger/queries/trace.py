@@ -32,7 +32,7 @@ class Relationship(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Trace:
+class Neighbourhood:
     """The neighbourhood that a trace reached.
 
     It does not depend on the order in which an edge source returns its edges.
@@ -54,7 +54,7 @@ def trace(
     max_twins: int,
     outgoing: EdgeSource,
     incoming: EdgeSource,
-) -> Trace:
+) -> Neighbourhood:
     """Follows relationships breadth first from a twin.
 
     Args:
@@ -92,7 +92,7 @@ def _walk(
     downstream: bool,
     max_depth: int,
     max_twins: int,
-) -> Trace:
+) -> Neighbourhood:
     depths = {start: 0}
     visited: list[Relationship] = []
     level = [start]
@@ -108,4 +108,4 @@ def _walk(
         if not level:
             break
     inside = [edge for edge in visited if edge.source in depths and edge.target in depths]
-    return Trace(depths, inside, truncated=len(inside) < len(visited))
+    return Neighbourhood(depths, inside, truncated=len(inside) < len(visited))

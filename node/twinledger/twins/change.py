@@ -9,7 +9,7 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.history import next_head
-from twinledger.twins.records import Origin, Twin
+from twinledger.twins.records import Origin, TwinRecord
 
 
 def origin_of_write(context: Context, observed_at_us: int | None) -> Origin:
@@ -24,7 +24,7 @@ def origin_of_write(context: Context, observed_at_us: int | None) -> Origin:
     )
 
 
-def check_version(twin: Twin, expected: int | None) -> None:
+def check_version(twin: TwinRecord, expected: int | None) -> None:
     """Raises VERSION_MISMATCH if a version is expected and the twin has another."""
     if expected is not None and twin.version != expected:
         raise LedgerError(
@@ -34,7 +34,7 @@ def check_version(twin: Twin, expected: int | None) -> None:
 
 def store_update(
     state: StateDraft,
-    twin: Twin,
+    twin: TwinRecord,
     context: Context,
     kind: EventKind,
     property_count: int | None = None,
@@ -45,7 +45,9 @@ def store_update(
     return Event(kind, after.twin_id, after.version)
 
 
-def next_version(twin: Twin, context: Context, property_count: int | None = None) -> Twin:
+def next_version(
+    twin: TwinRecord, context: Context, property_count: int | None = None
+) -> TwinRecord:
     """Returns the twin after one more update, with the next version and history head.
 
     The property root is not updated here. It is computed once, after the whole block is judged.
@@ -62,7 +64,7 @@ def next_version(twin: Twin, context: Context, property_count: int | None = None
         Timestamp(context.time_us),
     )
     # Not dataclasses.replace: that takes three times as long, and this is the hot path.
-    return Twin(
+    return TwinRecord(
         twin.twin_id,
         twin.model,
         twin.owner,

@@ -8,16 +8,16 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.state import SortedState, StateView
 from twinledger.twins import state_keys
-from twinledger.twins.records import Property, Relationship, Twin
+from twinledger.twins.records import Property, Relationship, TwinRecord
 
 
-def find_twin(state: StateView, twin_id: TwinId) -> Twin | None:
+def find_twin(state: StateView, twin_id: TwinId) -> TwinRecord | None:
     """Returns a twin, or None if none with this id was ever created."""
     raw = state.get(state_keys.twin_key(twin_id))
-    return None if raw is None else Twin.decode(twin_id, raw)
+    return None if raw is None else TwinRecord.decode(twin_id, raw)
 
 
-def load_twin(state: StateView, twin_id: TwinId) -> Twin:
+def load_twin(state: StateView, twin_id: TwinId) -> TwinRecord:
     """Returns a twin that must exist.
 
     Raises:
@@ -29,7 +29,7 @@ def load_twin(state: StateView, twin_id: TwinId) -> Twin:
     return twin
 
 
-def load_active_twin(state: StateView, twin_id: TwinId) -> Twin:
+def load_active_twin(state: StateView, twin_id: TwinId) -> TwinRecord:
     """Returns a twin that must exist and not be retired.
 
     Raises:
@@ -41,10 +41,10 @@ def load_active_twin(state: StateView, twin_id: TwinId) -> Twin:
     return twin
 
 
-def twins(state: SortedState, prefix: str = "") -> Iterator[Twin]:
+def twins(state: SortedState, prefix: str = "") -> Iterator[TwinRecord]:
     """Yields the twins whose ids begin with the prefix, in byte order of their ids."""
     for key, raw in state.scan(state_keys.TWINS + prefix.encode()):
-        yield Twin.decode(TwinId(key[len(state_keys.TWINS) :].decode()), raw)
+        yield TwinRecord.decode(TwinId(key[len(state_keys.TWINS) :].decode()), raw)
 
 
 def properties(state: SortedState, twin_id: TwinId) -> tuple[Property, ...]:

@@ -50,7 +50,7 @@ _NUMBER_SIZE = 9
 
 
 @dataclass(frozen=True, slots=True)
-class Twin:
+class TwinRecord:
     """A twin's own record, a leaf of the state tree.
 
     Attributes:
@@ -82,10 +82,10 @@ class Twin:
         """The root of its tree, and the block that wrote its page."""
         return Branch(self.property_root, self.property_height)
 
-    def with_tree(self, tree: Branch) -> Twin:
+    def with_tree(self, tree: Branch) -> TwinRecord:
         """Returns the twin with another tree."""
         # Not dataclasses.replace: that takes three times as long, for every twin a block changes.
-        return Twin(
+        return TwinRecord(
             self.twin_id,
             self.model,
             self.owner,
@@ -113,7 +113,7 @@ class Twin:
         )
 
     @classmethod
-    def decode(cls, twin_id: TwinId, raw: bytes) -> Twin:
+    def decode(cls, twin_id: TwinId, raw: bytes) -> TwinRecord:
         """Reads the canonical leaf, or raises DATA_DAMAGED."""
         head, model, owner, count, height, root, retired, successor, version = split_leaf(
             _TWIN, raw

@@ -36,7 +36,7 @@ from twinledger.ledger.names import IdentityName, Section, TwinId
 from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
 from twinledger.twins import tallies
 from twinledger.twins.policy import POLICIES, Policy
-from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, Twin
+from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, TwinRecord
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TWINS
 from twinledger.twins.tree import TwinLeaf
 
@@ -216,7 +216,7 @@ TABLE = KindTable(
     StateLeafKind(
         prefix=TWINS,
         readers=Readers.TWIN_READERS,
-        decode=lambda twin_id, raw: Twin.decode(TwinId(twin_id), raw),
+        decode=lambda twin_id, raw: TwinRecord.decode(TwinId(twin_id), raw),
     ),
     _state_leaf(POLICIES, Readers.TWIN_ADMINISTRATORS, Policy.decode),
     PROPERTY,

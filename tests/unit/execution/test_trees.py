@@ -12,7 +12,7 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree_page import EMPTY, EMPTY_PAGE, Page, PageKey
 from twinledger.twins.reading import load_twin
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.v1.operation_pb2 import Operation
 
 
@@ -57,7 +57,7 @@ def test_after_every_block_each_twin_has_the_root_of_its_tree_built_anew(
         assert chain.newest.header.state_root == naive_whole_root(chain.state.leaves)
 
 
-def pump(chain: Chain) -> Twin:
+def pump(chain: Chain) -> TwinRecord:
     return load_twin(chain.state, TwinId("pump"))
 
 

@@ -42,7 +42,7 @@ from twinledger.ledger.trees.state_tree import update
 from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import (
     twin_key,
 )
@@ -320,7 +320,7 @@ class World(Chain):
         entry = self.state_at(twin_key(twin_id), height)
         if entry.value is None:
             return Part(entry, None, None)
-        proof = prove_leaf(self.state, twin_id, Twin.decode(twin_id, entry.value).tree, key)
+        proof = prove_leaf(self.state, twin_id, TwinRecord.decode(twin_id, entry.value).tree, key)
         # Unlike a node, it also proves the absence of a key of no known kind, as a liar would.
         raw = None
         if proof.end is End.LEAF:

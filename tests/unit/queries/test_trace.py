@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from twinledger.queries.trace import Direction, Relationship, Trace, trace
+from twinledger.queries.trace import Direction, Neighbourhood, Relationship, trace
 
 TWINS = [f"t{number}" for number in range(8)]
 EDGES = st.sets(
@@ -46,7 +46,7 @@ def ask(
     max_depth: int = 100,
     names: tuple[str, ...] = (),
     max_twins: int = 1_000,
-) -> Trace:
+) -> Neighbourhood:
     return trace(start, direction, max_depth, names, max_twins, graph.outgoing, graph.incoming)
 
 
@@ -127,7 +127,7 @@ def test_a_chain_that_ends_at_the_last_level_is_not_truncated() -> None:
 
 
 def test_a_twin_nobody_relates_to_is_alone_in_its_trace() -> None:
-    assert ask(Graph([]), start="lonely") == Trace({"lonely": 0}, [], truncated=False)
+    assert ask(Graph([]), start="lonely") == Neighbourhood({"lonely": 0}, [], truncated=False)
 
 
 @pytest.mark.parametrize(("max_depth", "max_twins"), [(-1, 5), (1_001, 5), (5, 0), (5, 100_001)])

@@ -28,7 +28,7 @@ from twinledger.client.records.twins import Trace, Twin, TwinUpdate
 from twinledger.client.sending.pipeline import TransactionInput
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
-from twinledger.client.twins import Direction, Twins
+from twinledger.client.twins import Twins
 from twinledger.client.wire import Value
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
@@ -36,6 +36,7 @@ from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.roles import Role
+from twinledger.queries.trace import Direction
 from twinledger.twins.access_rules import Effect, Permission
 
 

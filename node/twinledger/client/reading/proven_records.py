@@ -72,7 +72,7 @@ def _twin(
     *,
     partial: bool = False,
 ) -> Twin:
-    twin = records.Twin.decode(TwinId(twin_id), record)
+    twin = records.TwinRecord.decode(TwinId(twin_id), record)
     disclosed = [
         (twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY), leaf.key.decode("ascii"), _leaf(leaf))
         for leaf in leaves

@@ -14,7 +14,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import Permission, read_path
 from twinledger.twins.policy import NO_POLICY, Policy, policy_key
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 
 
@@ -80,7 +80,7 @@ async def _access(
     if raw_twin is None:
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
     rules = NO_POLICY if raw_policy is None else Policy.decode(raw_policy)
-    owner = Twin.decode(checked, raw_twin).owner
+    owner = TwinRecord.decode(checked, raw_twin).owner
     access = Access(owner, rules, light.session.time.now_us)
     return access, height, members.Consortium.decode(consortium or b"")
 
@@ -105,7 +105,7 @@ async def twin_version(
     raw = values[key]
     if raw is None:
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
-    return Twin.decode(checked, raw).version, height
+    return TwinRecord.decode(checked, raw).version, height
 
 
 async def check_denial(light: LightClient, timeout_seconds: float | None) -> None:

@@ -11,7 +11,7 @@ from twinledger.ledger.trees.state_proof import StateProof, verify_absence, veri
 from twinledger.node.peers.bounds import KEYS_MAX
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.storage.chain.trees import ChainTrees
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS, twin_key
 from twinledger.twins.state_kinds import leaf_position, twin_leaf_kind, twin_leaves
 from twinledger.twins.tree import TwinLeaf
@@ -68,7 +68,7 @@ def _twin_difference(
 ) -> str | None:
     twin_id = TwinId(key[len(TWINS) :].decode())
     theirs = {leaf.key: TwinLeaf(leaf.key, leaf.salt, leaf.record) for leaf in certified.leaves}
-    verify_leaves(Twin.decode(twin_id, value).property_root, theirs.values())
+    verify_leaves(TwinRecord.decode(twin_id, value).property_root, theirs.values())
     # The leaves as they are on this disk, whatever they hash to.
     ours = twin_leaves(lambda prefix: trees.values_at(prefix, height).items(), twin_id)
     for leaf_key in sorted(theirs.keys() | ours.keys()):

@@ -12,7 +12,7 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.storage.chain.reader import StoredBlock
-from twinledger.twins.records import Origin, Property, Relationship, Twin
+from twinledger.twins.records import Origin, Property, Relationship, TwinRecord
 from twinledger.v1 import (
     block_pb2,
     consortium_service_pb2,
@@ -100,7 +100,7 @@ def block_message(block: StoredBlock) -> block_pb2.Block:
 
 
 def twin_message(
-    twin: Twin,
+    twin: TwinRecord,
     properties: Iterable[Property] = (),
     relationships: Iterable[Relationship] = (),
 ) -> twin_service_pb2.Twin:

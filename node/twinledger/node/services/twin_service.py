@@ -31,7 +31,7 @@ from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import Access, Ground
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
 from twinledger.twins.reading import load_twin, properties, relationships
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS
 from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
@@ -212,7 +212,7 @@ def _cursor_after(height: int) -> pb.Cursor:
     return pb.Cursor(height=height, index=WHOLE_BLOCK)
 
 
-def _visible_twin(visibility: Visibility, twin: Twin) -> pb.Twin:
+def _visible_twin(visibility: Visibility, twin: TwinRecord) -> pb.Twin:
     every = properties(visibility.state, twin.twin_id)
     edges = relationships(visibility.state, twin.twin_id)
     seen, related = (
@@ -224,20 +224,23 @@ def _visible_twin(visibility: Visibility, twin: Twin) -> pb.Twin:
     return message
 
 
-def _twins(state: ChainReader, prefix: str, after: str) -> Iterator[Twin]:
+def _twins(state: ChainReader, prefix: str, after: str) -> Iterator[TwinRecord]:
     for key, raw in state.scan_after(TWINS + prefix.encode(), TWINS + after.encode()):
-        yield Twin.decode(TwinId(key[len(TWINS) :].decode()), raw)
+        yield TwinRecord.decode(TwinId(key[len(TWINS) :].decode()), raw)
 
 
 def _page(
-    twins_after: Iterable[Twin], request: pb.ListTwinsRequest, size: int, visibility: Visibility
-) -> tuple[list[Twin], str]:
+    twins_after: Iterable[TwinRecord],
+    request: pb.ListTwinsRequest,
+    size: int,
+    visibility: Visibility,
+) -> tuple[list[TwinRecord], str]:
     """Returns a page and the id after which the next begins. It may be short if few twins match.
 
     That id must be of a twin that is visible to the caller. If there is none yet, the scan
     continues past its bound, because a position among hidden twins would disclose the id of one.
     """
-    page, last = list[Twin](), ""
+    page, last = list[TwinRecord](), ""
     for examined, twin in enumerate(twins_after):
         if last and (len(page) == size or examined >= _LIST_SCAN):
             return page, last
@@ -248,7 +251,7 @@ def _page(
     return page, ""
 
 
-def _matches(twin: Twin, request: pb.ListTwinsRequest) -> bool:
+def _matches(twin: TwinRecord, request: pb.ListTwinsRequest) -> bool:
     return (
         (not request.owner or twin.owner == request.owner)
         and (not request.model or twin.model == request.model)

@@ -19,7 +19,7 @@ from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission,
 from twinledger.twins.operations.registry import disclose
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
-from twinledger.twins.records import Property, Relationship, Twin
+from twinledger.twins.records import Property, Relationship, TwinRecord
 from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, Readers, StateKind
 from twinledger.v1 import twin_service_pb2 as pb
 
@@ -45,14 +45,14 @@ class Visibility:
         """Whether nothing is hidden from the caller."""
         return self.reader.role in READ_ALL
 
-    def load(self, twin_id: TwinId) -> Twin:
+    def load(self, twin_id: TwinId) -> TwinRecord:
         """Returns a twin. Raises TWIN_NOT_FOUND for a hidden twin and a missing one alike."""
         twin = find_twin(self.state, twin_id)
         if twin is None or not self.shows(twin):
             raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
         return twin
 
-    def shows(self, twin: Twin) -> bool:
+    def shows(self, twin: TwinRecord) -> bool:
         """Returns whether the caller may read anything of a twin."""
         return self.whole or self.access(twin).shows(self.reader)
 
@@ -61,7 +61,7 @@ class Visibility:
         access = self._find(twin_id)
         return access is not None and (self.whole or access.shows(self.reader))
 
-    def access(self, twin: Twin) -> Access:
+    def access(self, twin: TwinRecord) -> Access:
         """Returns the rules of a twin."""
         return Access(twin.owner, load_policy(self.state, twin.twin_id), self.time_us)
 
@@ -88,7 +88,7 @@ class Visibility:
             case Readers.PATH_READERS:
                 return self.reads(twin_id, leaf_key)
 
-    def properties(self, twin: Twin, every: Iterable[Property]) -> tuple[Property, ...]:
+    def properties(self, twin: TwinRecord, every: Iterable[Property]) -> tuple[Property, ...]:
         """Returns those of a twin's properties that the caller may read."""
         reads = partial(self.reads_kind, PROPERTY, twin.twin_id)
         return tuple([item for item in every if reads(f"{item.section}/{item.path}")])

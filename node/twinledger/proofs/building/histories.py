@@ -23,7 +23,7 @@ from twinledger.proofs.claims import (
     OutcomeProof,
     TransactionClaim,
 )
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 
 _PAGE = 1_000
 # The least size of one update in a bundle. A twin with too many updates is refused early.
@@ -45,7 +45,7 @@ def history_claim(
             that block was pruned.
     """
     whole = builder.twin_claim(twin_id, height)
-    version = Twin.decode(twin_id, whole.twin.record).version
+    version = TwinRecord.decode(twin_id, whole.twin.record).version
     if version * _ITEM_BYTES > MAX_BYTES:
         raise too_large()
     items = _Items(builder, readable)

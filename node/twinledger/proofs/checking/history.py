@@ -20,7 +20,7 @@ from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, introduction, twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
 from twinledger.twins.history import next_head
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 
 _PRUNED = "what the pruned updates said: only how many, when, and by which transactions"
 
@@ -50,7 +50,7 @@ def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
     )
 
 
-def _check_complete(claim: HistoryClaim, twin: Twin) -> None:
+def _check_complete(claim: HistoryClaim, twin: TwinRecord) -> None:
     if len(claim.updates) != twin.version or not claim.updates:
         detail = f"it shows {len(claim.updates)} updates of {twin.version}"
         raise LedgerError(Code.PROOF_HISTORY, detail)

@@ -33,7 +33,7 @@ from twinledger.proofs.claims import (
     TransactionsClaim,
     ValueProof,
 )
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import state_leaf_kind
 from twinledger.twins.tree_proof import verify_leaf
@@ -131,7 +131,7 @@ def _checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
         twin_id = names.twin_id(disclosed.id)
         proof = StateProof.decode(disclosed.proof)
         verify_presence(header.state_root, twin_key(twin_id), disclosed.record, proof)
-        twin = Twin.decode(twin_id, disclosed.record)
+        twin = TwinRecord.decode(twin_id, disclosed.record)
     with errors_as(Code.PROOF_PROPERTY):
         _check_ascending([each.leaf.key for each in disclosed.leaves])
         for each in disclosed.leaves:

@@ -27,7 +27,7 @@ from twinledger.proofs.claims import (
     TwinProof,
 )
 from twinledger.twins import state_kinds
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_leaf
@@ -134,7 +134,9 @@ def check_silence(claim: SilenceClaim, head: Checkpoint) -> CheckedClaim:
     return CheckedClaim(header, statements, (unsent,), {**facts, "to_height": header.height})
 
 
-def checked_twin(twin_id: str, twin_proof: TwinProof, head: Checkpoint) -> tuple[BlockHeader, Twin]:
+def checked_twin(
+    twin_id: str, twin_proof: TwinProof, head: Checkpoint
+) -> tuple[BlockHeader, TwinRecord]:
     """Checks a twin's record under the state root of a block that the head includes.
 
     Raises:
@@ -145,12 +147,12 @@ def checked_twin(twin_id: str, twin_proof: TwinProof, head: Checkpoint) -> tuple
         checked: TwinId = names.twin_id(twin_id)
         proof = StateProof.decode(twin_proof.proof)
         verify_presence(header.state_root, twin_key(checked), twin_proof.record, proof)
-        return header, Twin.decode(checked, twin_proof.record)
+        return header, TwinRecord.decode(checked, twin_proof.record)
 
 
 def whole_twin(
     twin_id: str, twin_proof: TwinProof, disclosed: tuple[Any, ...], head: Checkpoint
-) -> tuple[BlockHeader, Twin, dict[str, Any]]:
+) -> tuple[BlockHeader, TwinRecord, dict[str, Any]]:
     """Checks a twin with all its leaves; returns the header, the twin and the leaves as JSON.
 
     Raises:
@@ -165,7 +167,7 @@ def whole_twin(
     return header, twin, leaves.leaves_json(disclosed)
 
 
-def introduction(header: BlockHeader, twin: Twin) -> tuple[str, ...]:
+def introduction(header: BlockHeader, twin: TwinRecord) -> tuple[str, ...]:
     """Returns the sentence that introduces a twin."""
     model = f", model {names.quoted(twin.model)}" if twin.model else ""
     life = ", retired" if twin.retired else ""
@@ -173,7 +175,7 @@ def introduction(header: BlockHeader, twin: Twin) -> tuple[str, ...]:
     return (f"{_after(header)} twin {twin.twin_id} was at version {twin.version}, {kind}.",)
 
 
-def twin_facts(twin: Twin) -> dict[str, Any]:
+def twin_facts(twin: TwinRecord) -> dict[str, Any]:
     """Returns a twin's record as JSON."""
     return {
         "id": twin.twin_id,

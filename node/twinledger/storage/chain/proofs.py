@@ -12,7 +12,7 @@ from twinledger.ledger.trees.state_prover import prove
 from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
-from twinledger.twins.records import Twin, written_height
+from twinledger.twins.records import TwinRecord, written_height
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import (
     LeafPosition,
@@ -92,7 +92,7 @@ class ChainProofs:
             return ProvenTwin(proven, ())
         with _failure_is_damage(_leaves_mismatch(twin_id, height)):
             leaves = self._leaves(twin_id, height)
-            verify_leaves(Twin.decode(twin_id, proven.value).property_root, leaves)
+            verify_leaves(TwinRecord.decode(twin_id, proven.value).property_root, leaves)
         return ProvenTwin(proven, leaves)
 
     def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenLeaf:
@@ -108,7 +108,7 @@ class ChainProofs:
         twin = self.state(twin_key(twin_id), height)
         if twin.value is None:
             return ProvenLeaf(twin, None, None)
-        tree = Twin.decode(twin_id, twin.value).tree
+        tree = TwinRecord.decode(twin_id, twin.value).tree
         proof = prove_leaf(self._chain, twin_id, tree, key)
         if proof.end is not End.LEAF:
             return ProvenLeaf(twin, None, proof)

@@ -11,7 +11,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateView
 from twinledger.twins.access import Access
 from twinledger.twins.policy import load_policy
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 
 
 class Viewer(Protocol):
@@ -46,6 +46,6 @@ def disclose_whole(message: M, _viewer: Viewer) -> M:
     return message
 
 
-def guard(state: StateView, twin: Twin, context: Context) -> Access:
+def guard(state: StateView, twin: TwinRecord, context: Context) -> Access:
     """Returns the access rules of a twin at the block's time."""
     return Access(twin.owner, load_policy(state, twin.twin_id), context.time_us)

@@ -26,7 +26,7 @@ from twinledger.twins.change import check_version, origin_of_write, store_update
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole, guard
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
 from twinledger.twins.records import (
-    Twin,
+    TwinRecord,
     encode_property,
     property_number,
 )
@@ -94,7 +94,7 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     twin_id = operation.twin_id
     if find_twin(state, twin_id) is not None:
         raise LedgerError(Code.TWIN_EXISTS, twin_id)
-    unborn = Twin(
+    unborn = TwinRecord(
         twin_id=twin_id,
         model=operation.model,
         owner=owner,
@@ -218,7 +218,7 @@ def _read_amount(message: Any, limits: Limits) -> CanonicalValue:
 
 
 def _change_properties(
-    twin: Twin, operation: CreateTwin | UpdateTwin, state: StateDraft, context: Context
+    twin: TwinRecord, operation: CreateTwin | UpdateTwin, state: StateDraft, context: Context
 ) -> int:
     """Applies the changes and returns the twin's new number of properties.
 

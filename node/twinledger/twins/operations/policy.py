@@ -34,7 +34,7 @@ from twinledger.twins.change import check_version, store_update
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole, guard
 from twinledger.twins.policy import RULE_BYTES, Policy, store_policy
 from twinledger.twins.reading import load_active_twin, load_twin
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.v1 import operation_pb2
 
 
@@ -232,7 +232,7 @@ def _administered(
     operation: PutAccessRule | DeleteAccessRule | PutSignOff | DeleteSignOff,
     path: PolicyPath,
     context: Context,
-) -> tuple[Twin, Access]:
+) -> tuple[TwinRecord, Access]:
     """Checks that the authors administer the path; returns the twin and its unexpired rules."""
     twin = load_twin(state, operation.twin_id)
     access = guard(state, twin, context)
@@ -256,7 +256,7 @@ def _bounded(policy: Policy, limits: Limits) -> Policy:
     return policy
 
 
-def _store(state: StateDraft, twin: Twin, policy: Policy, context: Context) -> Event:
+def _store(state: StateDraft, twin: TwinRecord, policy: Policy, context: Context) -> Event:
     store_policy(state, twin.twin_id, policy)
     return store_update(state, twin, context, EventKind.POLICY_CHANGED)
 

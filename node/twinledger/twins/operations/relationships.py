@@ -17,7 +17,7 @@ from twinledger.twins.access_rules import RELATIONSHIPS, Permission
 from twinledger.twins.change import check_version, origin_of_write, store_update
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, guard
 from twinledger.twins.reading import load_active_twin, load_twin
-from twinledger.twins.records import Twin, encode_relationship, relationship_origin
+from twinledger.twins.records import TwinRecord, encode_relationship, relationship_origin
 from twinledger.twins.tallies import count_relationship, maker_of
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
@@ -112,7 +112,7 @@ def _read_relationship(
 
 
 def _check_relate(
-    state: StateDraft, source: Twin, operation: Relate | Unrelate, context: Context
+    state: StateDraft, source: TwinRecord, operation: Relate | Unrelate, context: Context
 ) -> bytes:
     """Checks the authors' permission and the source's version; returns the relationship's key."""
     path = f"{RELATIONSHIPS}/{operation.name}/{operation.target_id}"

@@ -23,7 +23,7 @@ from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import STATE_PREFIX, page_key, replaced_key
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.log.store import LogStore
-from twinledger.twins.records import Twin
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.tree import TwinLeaf
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_leaf
 from twinledger.v1.operation_pb2 import Operation
@@ -156,7 +156,7 @@ def check_height(ledger: Ledger, proofs: ChainProofs, height: int) -> None:
             )
             continue
         verify_presence(ledger.root(height), key, value, proof)
-        root = Twin.decode(twin_id, value).property_root
+        root = TwinRecord.decode(twin_id, value).property_root
         verify_leaves(root, disclosed)
         leaves = naive_leaves(state, twin_id)
         assert [leaf.key for leaf in disclosed] == sorted(leaves)

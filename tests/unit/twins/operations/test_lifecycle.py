@@ -12,7 +12,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.reading import find_twin, load_twin, properties, relationships
-from twinledger.twins.records import Origin, Twin
+from twinledger.twins.records import Origin, TwinRecord
 from twinledger.v1.operation_pb2 import Operation
 
 PUMP = TwinId("pump")
@@ -25,7 +25,7 @@ def chain() -> Chain:
     return chain
 
 
-def pump(chain: Chain) -> Twin:
+def pump(chain: Chain) -> TwinRecord:
     return load_twin(chain.state, PUMP)
 
 
