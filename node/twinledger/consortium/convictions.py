@@ -9,7 +9,7 @@ from typing import Final
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.state import SortedState, split_leaf
 
-PREFIX: Final = b"evidence/"
+CONVICTIONS: Final = b"evidence/"
 _FORM: Final = MapForm(evidence=bytes, height=int, submitter=str)
 
 
@@ -40,5 +40,5 @@ class Conviction:
 
 def convictions(state: SortedState) -> Iterator[Conviction]:
     """Yields all evidence in a state, ordered by the convicted keys."""
-    for _, raw in state.scan(PREFIX):
+    for _, raw in state.scan(CONVICTIONS):
         yield Conviction.decode(raw)

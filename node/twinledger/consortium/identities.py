@@ -20,7 +20,7 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateView, split_leaf
 from twinledger.ledger.transaction import Signer
 
-_PREFIX = "identity/"
+IDENTITIES = b"identity/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,13 +99,13 @@ _ROLES = frozenset(role.value for role in Role)
 
 def identity_key(identity: IdentityName) -> bytes:
     """Returns the state key of an identity."""
-    return f"{_PREFIX}{identity}".encode()
+    return IDENTITIES + identity.encode()
 
 
 def identities_at(keys: Iterable[bytes]) -> Iterator[IdentityName]:
     """Returns the names of the identities whose state keys are among these keys."""
-    prefix = _PREFIX.encode()
-    return (IdentityName(key[len(prefix) :].decode()) for key in keys if key.startswith(prefix))
+    matching = (key for key in keys if key.startswith(IDENTITIES))
+    return (IdentityName(key.removeprefix(IDENTITIES).decode()) for key in matching)
 
 
 def find_identity(state: StateView, identity: IdentityName) -> IdentityRecord | None:

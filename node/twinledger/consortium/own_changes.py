@@ -16,6 +16,7 @@ from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateDraft, split_leaf
 
+OWN_CHANGES: Final = b"own-changes/"
 CHANGES_A_DAY: Final = 50
 
 _COUNTED = MapForm(count=int, day=int)
@@ -27,7 +28,7 @@ def count_own_change(state: StateDraft, member: MemberName, time_us: int) -> Non
     Raises:
         LedgerError: TOO_MANY_CHANGES.
     """
-    today, key = time_us // DAY_US, f"own-changes/{member}".encode()
+    today, key = time_us // DAY_US, OWN_CHANGES + member.encode()
     raw = state.get(key)
     count, day = (0, today) if raw is None else split_leaf(_COUNTED, raw)
     if day != today:

@@ -23,7 +23,10 @@ from twinledger.ledger.heads.endorsement import Endorsement, KeyEndorsement
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateDraft, StateView, split_leaf
 
-_DEAD_MEMBERS: Final = b"dead-member/"
+DEAD_MEMBERS: Final = b"dead-member/"
+DEAD_NODES: Final = b"dead-node/"
+DEAD_KEYS: Final = b"dead-key/"
+ENDORSEMENTS: Final = b"endorsement/"
 _ENDORSEMENT = MapForm(
     name=str, previous_key=bytes, public_key=bytes, signature=bytes, signer_key=bytes
 )
@@ -99,13 +102,13 @@ def check_new_member(state: StateView, member: Member) -> None:
 
 def is_removed(state: StateView, name: MemberName) -> bool:
     """Returns whether a member of this name was removed."""
-    return state.get(_DEAD_MEMBERS + name.encode()) is not None
+    return state.get(DEAD_MEMBERS + name.encode()) is not None
 
 
 def removed_members(keys: Iterable[bytes]) -> Iterator[MemberName]:
     """Returns the removed members whose ``dead-member`` keys are among these state keys."""
-    start = len(_DEAD_MEMBERS)
-    return (MemberName(key[start:].decode()) for key in keys if key.startswith(_DEAD_MEMBERS))
+    start = len(DEAD_MEMBERS)
+    return (MemberName(key[start:].decode()) for key in keys if key.startswith(DEAD_MEMBERS))
 
 
 def check_new_node(state: StateView, node: Node) -> None:
@@ -142,7 +145,7 @@ def bury_member(state: StateDraft, member: Member, height: int) -> None:
 
     The dead name also revokes its identities (``identities.find_identity``).
     """
-    state.put(_DEAD_MEMBERS + member.name.encode(), encode(height))
+    state.put(DEAD_MEMBERS + member.name.encode(), encode(height))
     for node in member.nodes:
         bury_node(state, node, height)
     bury_keys(state, [admin.public_key for admin in member.admins], height)
@@ -258,12 +261,12 @@ def _keys(node: Node) -> tuple[bytes, bytes]:
 
 
 def _dead_node(node_id: NodeId) -> bytes:
-    return f"dead-node/{node_id}".encode()
+    return DEAD_NODES + node_id.encode()
 
 
 def _endorsement_key(key: bytes) -> bytes:
-    return f"endorsement/{key.hex()}".encode()
+    return ENDORSEMENTS + key.hex().encode()
 
 
 def _dead_key(key: bytes) -> bytes:
-    return f"dead-key/{key.hex()}".encode()
+    return DEAD_KEYS + key.hex().encode()

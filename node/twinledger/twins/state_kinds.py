@@ -21,13 +21,26 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from twinledger.consortium.convictions import Conviction
-from twinledger.consortium.governance.proposals import Proposal, proposal_count
-from twinledger.consortium.governance.protocol import Protocol
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.recovery.opening import read_recovery
-from twinledger.consortium.storing import decode_endorsement
+from twinledger.consortium.configuration import CONFIGURATION_KEY
+from twinledger.consortium.convictions import CONVICTIONS, Conviction
+from twinledger.consortium.governance.proposals import (
+    COUNT_KEY,
+    PROPOSALS,
+    Proposal,
+    proposal_count,
+)
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY, Protocol
+from twinledger.consortium.identities import IDENTITIES, IdentityRecord
+from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
+from twinledger.consortium.own_changes import OWN_CHANGES
+from twinledger.consortium.recovery.opening import RECOVERIES, read_recovery
+from twinledger.consortium.storing import (
+    DEAD_KEYS,
+    DEAD_MEMBERS,
+    DEAD_NODES,
+    ENDORSEMENTS,
+    decode_endorsement,
+)
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError, invariant
@@ -192,27 +205,27 @@ RELATIONSHIP: Final = TwinLeafKind(
 )
 
 TABLE = KindTable(
-    _state_leaf(b"consortium", Readers.EVERYONE, Consortium.decode),
-    _state_leaf(b"configuration", Readers.EVERYONE),
-    _state_leaf(b"protocol", Readers.EVERYONE, Protocol.decode),
-    _state_leaf(b"proposals", Readers.EVERYONE, proposal_count),
+    _state_leaf(CONSORTIUM_KEY, Readers.EVERYONE, Consortium.decode),
+    _state_leaf(CONFIGURATION_KEY, Readers.EVERYONE),
+    _state_leaf(PROTOCOL_KEY, Readers.EVERYONE, Protocol.decode),
+    _state_leaf(COUNT_KEY, Readers.EVERYONE, proposal_count),
     StateLeafKind(
-        prefix=b"proposal/",
+        prefix=PROPOSALS,
         readers=Readers.EVERYONE,
         decode=lambda number, raw: Proposal.decode(int(number), raw),
     ),
     StateLeafKind(
-        prefix=b"identity/",
+        prefix=IDENTITIES,
         readers=Readers.EVERYONE,
         decode=lambda name, raw: IdentityRecord.decode(IdentityName(name), raw),
     ),
-    _state_leaf(b"recovery/", Readers.NOBODY_ELSE, read_recovery),
-    _state_leaf(b"evidence/", Readers.NOBODY_ELSE, Conviction.decode),
-    _state_leaf(b"endorsement/", Readers.NOBODY_ELSE, decode_endorsement),
-    _state_leaf(b"own-changes/", Readers.NOBODY_ELSE),
-    _state_leaf(b"dead-node/", Readers.NOBODY_ELSE),
-    _state_leaf(b"dead-key/", Readers.NOBODY_ELSE),
-    _state_leaf(b"dead-member/", Readers.NOBODY_ELSE),
+    _state_leaf(RECOVERIES, Readers.NOBODY_ELSE, read_recovery),
+    _state_leaf(CONVICTIONS, Readers.NOBODY_ELSE, Conviction.decode),
+    _state_leaf(ENDORSEMENTS, Readers.NOBODY_ELSE, decode_endorsement),
+    _state_leaf(OWN_CHANGES, Readers.NOBODY_ELSE),
+    _state_leaf(DEAD_NODES, Readers.NOBODY_ELSE),
+    _state_leaf(DEAD_KEYS, Readers.NOBODY_ELSE),
+    _state_leaf(DEAD_MEMBERS, Readers.NOBODY_ELSE),
     StateLeafKind(
         prefix=TWINS,
         readers=Readers.TWIN_READERS,

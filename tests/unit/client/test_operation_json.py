@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from tests.unit.execution.chain import MAKER, Chain
 from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
 from twinledger.consortium.governance.changes import (
     AdmitMember,
@@ -17,7 +18,8 @@ from twinledger.ledger.json_form import parse, to_json
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.operations.kind import TwinOperationKind
+from twinledger.twins.operations.registry import KINDS, read_operation
 
 EVERY_KIND = [
     operations.create_twin(
@@ -91,6 +93,15 @@ def test_an_operation_comes_back_from_json_as_it_was(operation: Operation) -> No
 def test_every_kind_of_the_contract_is_covered() -> None:
     kinds = {field.name for field in Operation.DESCRIPTOR.oneofs_by_name["kind"].fields}
     assert {operation.WhichOneof("kind") for operation in EVERY_KIND} == kinds
+
+
+@pytest.mark.parametrize("operation", EVERY_KIND)
+def test_no_operation_changes_a_twin_of_another_member_without_a_grant(operation) -> None:
+    kind = operation.WhichOneof("kind")
+    if isinstance(KINDS[kind], TwinOperationKind) and kind != "create_twin":
+        chain = Chain()
+        chain.submit(*map(operations.create_twin, ("pump-7", "pump-8", "tank-1")))
+        assert chain.outcome(operation, by=[MAKER]) == "ACCESS_DENIED"
 
 
 def test_the_short_forms_stand_for_changes() -> None:

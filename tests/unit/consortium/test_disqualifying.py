@@ -7,7 +7,7 @@ from tests.unit.consortium.liars import evidence_against
 from tests.unit.execution.chain import signer
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import NodeId
-from twinledger.consortium.convictions import PREFIX, Conviction, convictions
+from twinledger.consortium.convictions import CONVICTIONS, Conviction, convictions
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.consortium.governance.plan import Quorums
 from twinledger.consortium.members import Consortium
@@ -61,7 +61,7 @@ def test_the_state_keeps_the_evidence_with_its_block_and_who_brought_it():
     event = world.act("b", SubmitEvidence(evidence.encode()))
     assert (event.kind, event.subject, event.version) == ("WITNESS_DISQUALIFIED", "d/d-1", 0)
     assert list(convictions(world)) == [Conviction(evidence.encode(), world.height, "b/admin")]
-    assert world.get(PREFIX + evidence.public_key.hex().encode()) is not None
+    assert world.get(CONVICTIONS + evidence.public_key.hex().encode()) is not None
 
 
 def test_a_damaged_record_of_evidence_is_told():

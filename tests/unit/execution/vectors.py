@@ -21,7 +21,7 @@ from tests.unit.ledger.wire import create, increment, put_rule, put_sign_off, re
 from tests.unit.twins.pages import TwinPages
 from twinledger.consensus import EntryKind, Index, Term
 from twinledger.consensus.types import entry_hash
-from twinledger.consortium.convictions import PREFIX
+from twinledger.consortium.convictions import CONVICTIONS
 from twinledger.consortium.operations.evidence import SubmitEvidence
 from twinledger.consortium.rules import default_quorum
 from twinledger.consortium.witnesses import Witness, WitnessSet, certify, witness_set
@@ -309,7 +309,7 @@ def disqualification() -> dict[str, Any]:
     world = World.of(4)
     before, raw = world.consortium, evidence_against("d", world.chain_id).encode()
     world.act("b", SubmitEvidence(raw))
-    (key,) = [key for key, _ in world.scan(PREFIX)]
+    (key,) = [key for key, _ in world.scan(CONVICTIONS)]
     return {
         "chain_id": world.chain_id.hex(),
         "before": tagged(decode(before.encode())),

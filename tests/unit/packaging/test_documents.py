@@ -67,4 +67,4 @@ def test_every_class_and_method_that_the_architecture_names_exists(name: str) ->
     }
     text = (ROOT / "docs" / "architecture" / name).read_text()
     named = set(re.findall(r"`([A-Z][a-z]\w*(?:\.\w+)?)`", text))
-    assert named - defined == named & {"Submit", "ForwardTransactions", "Operation.kind"}
+    assert named - defined == named & {"Submit", "ForwardTransactions", "Prove", "Operation.kind"}

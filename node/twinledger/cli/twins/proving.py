@@ -8,8 +8,7 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.client import proofs
-
-_SECTIONS = ("reported/", "desired/", "relationship/")
+from twinledger.twins.state_kinds import TABLE
 
 
 @click.command(
@@ -75,7 +74,8 @@ def prove(
     elif history:
         question = proofs.history(twin_id, at=height)
     elif path is not None:
-        key = path if path.startswith(_SECTIONS) else f"reported/{path}"
+        prefixes = tuple(prefix.decode() for prefix in TABLE.by_leaf_prefix)
+        key = path if path.startswith(prefixes) else f"reported/{path}"
         question = proofs.twin_property(twin_id, key, at=height)
     else:
         question = proofs.twin(twin_id, at=height)

@@ -20,6 +20,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.state import StateDraft, StateView, decode_leaf
 
+PROPOSALS: Final = b"proposal/"
 COUNT_KEY: Final = b"proposals"
 
 
@@ -142,7 +143,7 @@ def _damaged() -> LedgerError:
 
 def proposal_key(number: int) -> bytes:
     """Returns a proposal's state key. It has ten digits, so that keys sort like numbers."""
-    return b"proposal/%010d" % number
+    return PROPOSALS + b"%010d" % number
 
 
 def count(state: StateView) -> int:

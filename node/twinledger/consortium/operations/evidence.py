@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Final
 
-from twinledger.consortium.convictions import PREFIX, Conviction
+from twinledger.consortium.convictions import CONVICTIONS, Conviction
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.consortium.nodes import Node, witness_name
 from twinledger.consortium.operations.kind import (
@@ -72,7 +72,7 @@ def submit_evidence(state: StateDraft, operation: SubmitEvidence, context: Conte
     check_quorum(changed)
     store(state, consortium, changed)
     conviction = Conviction(operation.evidence, context.height, context.authors[0].identity)
-    state.put(PREFIX + node.witness_key.hex().encode(), conviction.encode())
+    state.put(CONVICTIONS + node.witness_key.hex().encode(), conviction.encode())
     return Event(EventKind.WITNESS_DISQUALIFIED, evidence.witness, 0)
 
 

@@ -30,6 +30,7 @@ from twinledger.twins.records import (
     encode_property,
     property_number,
 )
+from twinledger.twins.state_kinds import PROPERTY
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
 
@@ -303,7 +304,7 @@ def _with_readable_changes(message: _WithChanges, viewer: Viewer) -> _WithChange
     readable = [
         change
         for change in message.changes
-        if viewer.reads(twin_id, f"{_SECTIONS[change.section]}/{change.path}")
+        if viewer.reads_kind(PROPERTY, twin_id, f"{_SECTIONS[change.section]}/{change.path}")
     ]
     if len(readable) == len(message.changes):
         return message

@@ -18,6 +18,7 @@ from twinledger.twins.change import check_version, origin_of_write, store_update
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, guard
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord, encode_relationship, relationship_origin
+from twinledger.twins.state_kinds import RELATIONSHIP
 from twinledger.twins.tallies import count_relationship, maker_of
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
@@ -127,7 +128,7 @@ def _described(operation: Relate | Unrelate) -> str:
 
 def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
     path = f"{RELATIONSHIPS}/{message.name}/{message.target_id}"
-    return message if viewer.reads(TwinId(message.source_id), path) else None
+    return message if viewer.reads_kind(RELATIONSHIP, TwinId(message.source_id), path) else None
 
 
 KINDS: Final = (
