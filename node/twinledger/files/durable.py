@@ -5,8 +5,11 @@ import stat
 from contextlib import suppress
 from pathlib import Path
 
+_MODE = 0o644
+"""Only the owner may write: profiles and head files decide whom a client trusts."""
 
-def create(path: Path, content: bytes, mode: int = 0o644) -> None:
+
+def create(path: Path, content: bytes, mode: int = _MODE) -> None:
     """Writes a new file, and never overwrites one. A failed write leaves no file behind.
 
     The file has `mode` (less the umask) from the start, so others can never open a private one.
@@ -15,13 +18,17 @@ def create(path: Path, content: bytes, mode: int = 0o644) -> None:
         OSError: FileExistsError if the name is in use; any other if the disk refused.
     """
     _write(path, content, os.O_EXCL, mode)
-    sync_directory(path.parent)
+    try:
+        sync_directory(path.parent)
+    except BaseException:
+        _discard(path)
+        raise
 
 
 def replace(path: Path, content: bytes, *, sole_writer: bool = False) -> None:
     """Writes a file atomically: readers, also after a power cut, see the old or the new content.
 
-    An existing file keeps its permissions.
+    An existing file keeps its permissions, except that nobody but its owner may write it.
 
     Args:
         path: The file, which need not exist.
@@ -34,10 +41,14 @@ def replace(path: Path, content: bytes, *, sole_writer: bool = False) -> None:
     """
     name = f"{path.name}.new" if sole_writer else f".{path.name}.{os.urandom(8).hex()}"
     temporary = path.with_name(name)
-    _write(temporary, content, os.O_TRUNC if sole_writer else os.O_EXCL, 0o666)
     try:
-        with suppress(FileNotFoundError):
-            temporary.chmod(stat.S_IMODE(path.stat().st_mode))
+        mode = stat.S_IMODE(path.stat().st_mode) & _MODE
+    except FileNotFoundError:
+        mode = None
+    _write(temporary, content, os.O_TRUNC if sole_writer else os.O_EXCL, mode or _MODE)
+    try:
+        if mode is not None:
+            temporary.chmod(mode)  # whatever the umask is
         temporary.replace(path)
     except BaseException:
         _discard(temporary)

@@ -74,6 +74,24 @@ def test_a_private_file_stays_private_when_it_is_replaced(tmp_path: Path) -> Non
     assert stat.S_IMODE((tmp_path / "x").stat().st_mode) == 0o600
 
 
+def test_only_the_owner_may_write_a_replaced_file_whatever_the_umask_is(tmp_path: Path) -> None:
+    umask = os.umask(0)
+    try:
+        durable.create(tmp_path / "open", b"old", 0o666)
+        durable.replace(tmp_path / "open", b"new")
+        durable.replace(tmp_path / "new", b"new")
+    finally:
+        os.umask(umask)
+    assert {stat.S_IMODE(path.stat().st_mode) for path in tmp_path.iterdir()} == {0o644}
+
+
+def test_a_new_file_whose_folder_cannot_be_synced_is_removed(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(durable, "sync_directory", disk_full)
+    with pytest.raises(OSError, match="No space"):
+        durable.create(tmp_path / "x", b"new")
+    assert list(tmp_path.iterdir()) == []
+
+
 def test_two_writers_at_once_do_not_share_a_temporary_file(tmp_path, monkeypatch) -> None:
     def interrupt(_descriptor: int) -> None:
         monkeypatch.undo()
