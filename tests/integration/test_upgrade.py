@@ -61,7 +61,9 @@ async def story(devnet: Devnet, layout: Layout) -> None:
         assert last is not None
         assert (last.code, last.exit_code) == ("PROTOCOL_UNKNOWN", EX_CONFIG)
         assert f"version 2 from height {begins} on" in last.sentence
-        assert (await ledger.consortium(allow_uncertified=True)).protocol.at(begins) == 2
+        protocol = (await ledger.consortium(allow_uncertified=True)).protocol
+        assert protocol is not None
+        assert protocol.at(begins) == 2
         devnet.process(late).start(NEWER)
         height = await same_head(layout)
         assert height >= begins

@@ -9,7 +9,8 @@ from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from twinledger.client import Code, Identity, IdentityRecord, LedgerError, Role
 from twinledger.client.reading.verified_reads import VerifiedReads
-from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY
+from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.ledger.names import IdentityName
 
@@ -31,10 +32,12 @@ def reads_denying_the_protocol(role: Role) -> VerifiedReads:
 
 
 @looped
-async def test_an_operator_reads_the_consortium_without_a_proof_of_the_protocol() -> None:
+async def test_an_operator_reads_the_consortium_but_no_protocol_that_was_not_proven() -> None:
     reads = reads_denying_the_protocol(Role.OPERATOR)
     state = await reads.consortium(None, allow_uncertified=False)
-    assert (state.consortium, state.protocol, state.height) == (CONSORTIUM, GENESIS_PROTOCOL, 5)
+    assert (state.consortium, state.protocol, state.height) == (CONSORTIUM, None, 5)
+    with pytest.raises(LedgerError, match="ACCESS_DENIED"):
+        state.plan(ChangeProtocol(2, 100))
 
 
 @looped

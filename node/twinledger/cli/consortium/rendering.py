@@ -203,20 +203,20 @@ def _value_text(value: Any) -> str:
     return str(value)
 
 
-def _status_text(proposal: Proposal, ground: bytes, time_us: int) -> str:
+def _status_text(proposal: Proposal, ground: bytes | None, time_us: int) -> str:
     if proposal.status is Status.OPEN and time_us > proposal.expires_at_us:
         return "expired"
-    if proposal.status is Status.OPEN and proposal.ground != ground:
+    if proposal.status is Status.OPEN and ground not in (None, proposal.ground):
         return "ground moved"
     return str(proposal.status)
 
 
-def print_proposals(proposals: list[Proposal], ground: bytes, time_us: int) -> None:
+def print_proposals(proposals: list[Proposal], ground: bytes | None, time_us: int) -> None:
     """Prints one proposal per line, and whether an open one can still pass.
 
     Args:
         proposals: The proposals.
-        ground: The ground that a plan made now would have.
+        ground: The ground that a plan made now would have; None if it is not known.
         time_us: The current time in microseconds since 1970, which is close to the block time.
     """
     print_table(

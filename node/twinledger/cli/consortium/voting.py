@@ -47,7 +47,7 @@ def proposals(as_json: bool, connection: Connection) -> None:
         print_json({"proposals": listed, "basis": basis_json(now)})
     else:
         print_basis(now)
-        ground = ground_of(now.consortium, now.protocol)
+        ground = ground_of(now.consortium, now.protocol) if now.protocol else None
         print_proposals(all_proposals, ground, now_us)
 
 

@@ -304,8 +304,10 @@ class VerifiedReads:
             # absent, and the proof of that may disclose a key that is hidden from this caller.
             await verified_access.check_denial(self._light, timeout_seconds)
             state, height = await self._light.state([members.CONSORTIUM_KEY], timeout_seconds)
-        raw = state.get(PROTOCOL_KEY)
-        protocol = GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
+            protocol = None  # a lying node may have refused in order to hide a change
+        else:
+            raw = state[PROTOCOL_KEY]
+            protocol = GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
         record = members.Consortium.decode(state[members.CONSORTIUM_KEY] or b"")
         return ConsortiumState(record, protocol, height)
 

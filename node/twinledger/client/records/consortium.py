@@ -9,6 +9,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.v1 import consortium_service_pb2
 
@@ -19,13 +20,14 @@ class ConsortiumState:
 
     Attributes:
         consortium: Members, admins, nodes, limits and rules.
-        protocol: The protocol's version.
+        protocol: The protocol's version. None if the nodes would not prove it, which can happen
+            to operators and devices until it first changes.
         height: The height at which they were read.
         reported_by: The nodes that reported this state without a proof; empty if it is certified.
     """
 
     consortium: Consortium
-    protocol: Protocol
+    protocol: Protocol | None
     height: int = field(compare=False)
     reported_by: tuple[str, ...] = field(default=(), compare=False)
 
@@ -63,8 +65,11 @@ class ConsortiumState:
         Execution uses the same function, so the plan displayed before a vote is what would happen.
 
         Raises:
-            LedgerError: the error that proposing the change would cause.
+            LedgerError: the error that proposing the change would cause; ACCESS_DENIED if the
+                protocol is not known.
         """
+        if self.protocol is None:
+            raise LedgerError(Code.ACCESS_DENIED, "planning is for admins and auditors")
         return plan(self.consortium, self.protocol, change, self.height + 1)
 
 
