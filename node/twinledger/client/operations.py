@@ -467,6 +467,7 @@ def from_json(content: Any, path: str = "") -> Operation:
     if isinstance(content, dict):
         shorthands = {name: content[name] for name in _SHORTHANDS if name in content}
         content = {name: item for name, item in content.items() if name not in shorthands}
+        shorthands = {name: item for name, item in shorthands.items() if item is not None}
     operation = json_form.message_from_json(Operation, content, path)
     message = getattr(operation, str(operation.WhichOneof("kind")))
     # Each shorthand is inserted at the front, so the last one comes first.

@@ -4,11 +4,12 @@ import json
 from pathlib import Path
 from typing import Any
 
+import pytest
 from click.testing import Result
 
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode, Refusal
-from twinledger.client import operations
+from twinledger.client import Identity, connect_sync, operations
 from twinledger.ledger.transaction import operation_messages
 from twinledger.v1 import transaction_pb2
 
@@ -27,6 +28,37 @@ def test_every_line_is_one_transaction(talk: Run, node: FakeNode, tmp_path: Path
     assert sorted(lines(done)) == list(range(1, 21))
     assert {printed["stage"] for printed in lines(done).values()} == {"COMMITTED"}
     assert node.ledger.height == 20
+
+
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        ('{"operation": "create", "twin": "a", "set": {"t": "20°C"}}', "line 2: it is not UTF-8"),
+        ("[]", "NO_OPERATIONS"),
+    ],
+)
+def test_a_latin_1_or_empty_line_is_named_after_the_earlier_ones_were_sent(
+    talk: Run, node: FakeNode, tmp_path: Path, line: str, error: str
+) -> None:
+    path = tmp_path / "operations.jsonl"
+    path.write_bytes((UPDATE % 1 + line).encode("latin-1"))
+    done = talk("tx", "submit", path)
+    assert (done.exit_code, node.ledger.height) == (1, 1)
+    assert error in done.stderr
+    assert "line 2" in done.stderr
+
+
+def test_a_block_is_shown_although_a_transaction_in_it_has_no_json(
+    talk: Run, node: FakeNode
+) -> None:
+    operation = operations.update_twin("pump-7", [operations.set_property("flow", 1.0)])
+    operation.update_twin.changes[0].set.double_value = float("nan")
+    identity = Identity.generate("a/b")
+    with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
+        ledger.submit(operation)
+    done = talk("block", "get", "1")
+    assert done.exit_code == 0, done.stderr
+    assert "not a valid transaction" in done.stdout
 
 
 def test_a_list_is_one_transaction_of_several_operations(talk: Run, node: FakeNode) -> None:

@@ -1,5 +1,6 @@
 """`twinledger block`: read blocks."""
 
+from collections.abc import Iterable
 from typing import Any
 
 import click
@@ -9,10 +10,10 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.cli.shell.rendering import operation_text, outcome_text
-from twinledger.client import Block, Ledger
+from twinledger.client import Block, Ledger, Operation
 from twinledger.client.records.chain import body_of
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.json_form import record_to_json, to_json
 
 _HEAD = "head"
 
@@ -65,7 +66,7 @@ def _transaction(block: Block, index: int) -> dict[str, Any]:
     """Returns a transaction's content and outcome; only its raw bytes if it cannot be decoded."""
     raw, refusal = block.transactions[index], block.refusal(index)
     content: dict[str, Any] = {"transaction_id": None, "raw": raw}
-    if decoded := body_of(raw):
+    if (decoded := body_of(raw)) and _has_json(decoded[1].operations):
         transaction_id, body = decoded
         content = {
             "transaction_id": transaction_id.hex(),
@@ -82,8 +83,17 @@ def _transaction(block: Block, index: int) -> dict[str, Any]:
     }
 
 
+def _has_json(operations: Iterable[Operation]) -> bool:
+    """Returns whether operations can be printed: a faulty leader can put even NaN into a block."""
+    try:
+        to_json(list(operations))
+    except LedgerError:
+        return False
+    return True
+
+
 def _row(transaction: dict[str, Any]) -> tuple[object, ...]:
-    summary = "not a transaction"
+    summary = "not a valid transaction"
     if "operations" in transaction:
         summary = "; ".join(map(operation_text, transaction["operations"]))
     outcome = outcome_text(transaction["outcome"], transaction["code"])

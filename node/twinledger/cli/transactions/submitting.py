@@ -14,6 +14,7 @@ from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import print_json, print_json_line
 from twinledger.cli.shell.proving import print_proof, save_proof
 from twinledger.client import (
+    Code,
     Ledger,
     LedgerError,
     Operation,
@@ -88,7 +89,7 @@ class Report:
             click.echo(f"line {line_number}: {error}\n  Next: {error.next_step}", err=True)
 
 
-def _transactions(lines: Iterable[str]) -> Iterator[tuple[int, list[Operation]]]:
+def _transactions(lines: Iterable[bytes]) -> Iterator[tuple[int, list[Operation]]]:
     """Yields the number and the operations of each line that is not blank.
 
     Raises:
@@ -98,18 +99,26 @@ def _transactions(lines: Iterable[str]) -> Iterator[tuple[int, list[Operation]]]
         if not line.strip():
             continue
         try:
-            content = json_form.parse(line)
-            if isinstance(content, list):
-                yield number, [operations.from_json(e, f"[{i}]") for i, e in enumerate(content)]
-            else:
-                yield number, [operations.from_json(content)]
+            yield number, _operations(line)
         except LedgerError as error:
             detail = f"line {number}: {error.detail}" if error.detail else f"line {number}"
             raise LedgerError(error.code, detail) from error
 
 
+def _operations(line: bytes) -> list[Operation]:
+    try:
+        content = json_form.parse(line.decode())
+    except UnicodeDecodeError:
+        raise LedgerError(Code.BAD_REQUEST, "it is not UTF-8") from None
+    if not isinstance(content, list):
+        return [operations.from_json(content)]
+    if not content:
+        raise LedgerError(Code.NO_OPERATIONS)
+    return [operations.from_json(each, f"[{index}]") for index, each in enumerate(content)]
+
+
 async def submit_lines(
-    ledger: Ledger, lines: Iterable[str], report: Report, *, wait: Wait, window: int
+    ledger: Ledger, lines: Iterable[bytes], report: Report, *, wait: Wait, window: int
 ) -> None:
     """Submits every line as a transaction, with up to `window` of them in flight.
 
@@ -127,7 +136,7 @@ async def submit_lines(
 
 
 def submit_with_receipt(
-    lines: Iterable[str], out: Path, connection: Connection, *, as_json: bool
+    lines: Iterable[bytes], out: Path, connection: Connection, *, as_json: bool
 ) -> None:
     """Submits one transaction, waits until its block is certified, and writes the verified proof.
 

@@ -1,7 +1,7 @@
 """`twinledger tx`: submit transactions, look up their status, and prove their outcome."""
 
 from pathlib import Path
-from typing import TextIO
+from typing import BinaryIO
 
 import click
 
@@ -39,7 +39,7 @@ One transaction a line: an operation, or a list of operations that succeed or fa
 (the list on one line). docs/json.md describes the format.
 """
 )
-@click.argument("file", type=click.File(encoding="utf-8"), metavar="FILE|-")
+@click.argument("file", type=click.File("rb"), metavar="FILE|-")
 @click.option(
     "--wait",
     type=click.Choice([each.value for each in Wait]),
@@ -58,7 +58,7 @@ One transaction a line: an operation, or a list of operations that succeed or fa
 @click.pass_context
 def submit(
     ctx: click.Context,
-    file: TextIO,
+    file: BinaryIO,
     wait: str,
     receipt: Path | None,
     in_order: bool,
@@ -75,7 +75,7 @@ def submit(
     if receipt is not None:
         submit_with_receipt(file, receipt, connection, as_json=as_json)
         return
-    report = Report(as_json=as_json, title=f"tx submit {file.name}")
+    report = Report(as_json=as_json, title="tx submit")
     window = 1 if in_order else WINDOW
     with report:
         connection.run(

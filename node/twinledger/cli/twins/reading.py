@@ -131,11 +131,16 @@ def _row(update: TwinUpdate) -> tuple[Any, ...]:
     return (
         update.version,
         Cursor(origin.height, origin.index),
-        time_text(origin.block_time_us),
+        time_text(origin.block_time_us or None),  # a proven read has none for a withheld update
         time_text(origin.observed_at_us),
         ",".join(origin.authors),
-        operation_text(update.operation),
+        _summary(update),
     )
+
+
+def _summary(update: TwinUpdate) -> str:
+    partly = update.withheld and update.operation.WhichOneof("kind")
+    return operation_text(update.operation) + (" (partly withheld)" if partly else "")
 
 
 @click.command(
@@ -220,5 +225,5 @@ def _print_update(update: TwinUpdate, as_json: bool) -> None:
         print_json_line(update)
         return
     authors = ",".join(update.origin.authors)
-    summary = operation_text(update.operation)
+    summary = _summary(update)
     click.echo(f"{update.cursor}  {update.twin_id}  v{update.version}  {authors}  {summary}")
