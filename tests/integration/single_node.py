@@ -27,7 +27,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.configuration import load
-from twinledger.node.running import Node as RunningNode
+from twinledger.node.running import RunningNode
 from twinledger.storage.disk.room import FreeBytes, free_bytes
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.v1 import ledger_service_pb2, operation_pb2, operator_service_pb2

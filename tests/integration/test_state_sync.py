@@ -24,7 +24,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import sign
 from twinledger.node.configuration import load
 from twinledger.node.resources import Resources
-from twinledger.node.running import Node
+from twinledger.node.running import RunningNode
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -38,7 +38,7 @@ class Runner:
     """One node in this process, reopened whenever it requests that."""
 
     folder: Path
-    node: Node | None = None
+    node: RunningNode | None = None
     lives: int = 0
     _stop: asyncio.Event = field(default_factory=asyncio.Event)
     _running: "asyncio.Task[None] | None" = None
@@ -56,7 +56,7 @@ class Runner:
         with DataFolder.open(self.folder / "data", min_free_bytes=1 << 20) as data:
             again = True
             while again:
-                self.node = await Node.start(data, load(self.folder / "node.toml"))
+                self.node = await RunningNode.start(data, load(self.folder / "node.toml"))
                 self.lives += 1
                 try:
                     again = await self.node.run_until(self._stop)
@@ -64,7 +64,7 @@ class Runner:
                     await self.node.close()
 
     @property
-    def live(self) -> Node:
+    def live(self) -> RunningNode:
         assert self.node is not None
         return self.node
 

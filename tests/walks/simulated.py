@@ -58,7 +58,7 @@ from twinledger.node.monitoring.clock_watch import clock_warnings
 from twinledger.node.monitoring.leader_watch import LeaderWatch
 from twinledger.node.ordering import preparation
 from twinledger.node.ordering.pool import Pool
-from twinledger.node.running import Node
+from twinledger.node.running import RunningNode
 from twinledger.proofs import verify
 from twinledger.proofs.checking import trust
 from twinledger.storage.folder.data_folder import DataFolder
@@ -114,7 +114,7 @@ class Site:
     address: str
     machine: Machine
     signs: bool = True
-    node: Node | None = None
+    node: RunningNode | None = None
     stop: asyncio.Event = field(default_factory=asyncio.Event)
     running: "asyncio.Task[None] | None" = None
 
@@ -141,7 +141,7 @@ class Site:
         with DataFolder.open(settings.node.data_dir, min_free_bytes=1) as folder:
             again = True
             while again:
-                self.node = await Node.start(folder, settings, peer_profile=peers)
+                self.node = await RunningNode.start(folder, settings, peer_profile=peers)
                 try:
                     again = await self.node.run_until(self.stop)
                     await self.node.close()

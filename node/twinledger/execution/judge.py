@@ -47,11 +47,11 @@ class BlockJudge:
         self._limits = limits
         self._used: set[TransactionId] = set()
 
-    def judge(self, prepared: Prepared) -> None:
+    def execute(self, prepared: Prepared) -> None:
         """Executes or refuses the block's next transaction, and adds its receipt."""
-        self.receipts.append(self._judge(len(self.receipts), prepared).encode())
+        self.receipts.append(self._receipt_of(len(self.receipts), prepared).encode())
 
-    def _judge(self, index: int, prepared: Prepared) -> Receipt:
+    def _receipt_of(self, index: int, prepared: Prepared) -> Receipt:
         transaction = prepared.transaction
         if transaction is None:
             return self._not_consumed(index, b"", prepared.error or LedgerError(Code.MALFORMED))

@@ -77,7 +77,7 @@ def step(
     own = OwnState(state)
     judge = BlockJudge(own, height, time_us, chain_id, limits)
     for transaction in _fitting(block, prepared, limits, chain_id):
-        judge.judge(transaction)
+        judge.execute(transaction)
     if block.configuration is not None:
         _record_votes(own, judge, block.configuration, parent, chain_id)
     _count_one_change(judge.draft, state)

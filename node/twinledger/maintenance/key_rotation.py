@@ -39,7 +39,7 @@ _POLL_SECONDS: Final = 0.1
 Result = TypeVar("Result")
 
 
-class Connection(Protocol):
+class RotationLedger(Protocol):
     """Runs work on the ledger as an admin of the node's member."""
 
     @property
@@ -79,7 +79,7 @@ def owner(settings: Configuration) -> str:
 
 def rotate(
     settings: Configuration,
-    connection: Connection,
+    connection: RotationLedger,
     ask: AskPassphrase,
     *,
     valid_days: int,
@@ -124,7 +124,7 @@ def _check_dropped(record: Node, certificate: bytes) -> None:
         raise LedgerError(Code.ANSWER_UNPROVEN, detail)
 
 
-def renew(settings: Configuration, connection: Connection, *, valid_days: int) -> Rotation:
+def renew(settings: Configuration, connection: RotationLedger, *, valid_days: int) -> Rotation:
     """Extends the validity of the newest certificate; no key changes.
 
     Raises:
@@ -158,7 +158,7 @@ def _current_passphrase(folder: Path, ask: AskPassphrase) -> bytes | None:
     return passphrase
 
 
-def _record_of(connection: Connection, node_id: str) -> Node:
+def _record_of(connection: RotationLedger, node_id: str) -> Node:
     """Returns a node's record on the ledger, or raises NO_SUCH_NODE."""
 
     async def work(ledger: Ledger) -> Node:
@@ -184,7 +184,7 @@ def _changes(
 
 
 def _submit(
-    connection: Connection, changes: list[Operation], folder: Path, held: Sequence[bytes]
+    connection: RotationLedger, changes: list[Operation], folder: Path, held: Sequence[bytes]
 ) -> int:
     try:
         return connection.run(lambda ledger: _send(ledger, changes))
@@ -201,7 +201,7 @@ async def _send(ledger: Ledger, changes: list[Operation]) -> int:
 
 
 def _update_profile(
-    connection: Connection, node_id: str, valid: Sequence[bytes], height: int
+    connection: RotationLedger, node_id: str, valid: Sequence[bytes], height: int
 ) -> None:
     """Records the certificates in the profile, since the next command may reach only this node."""
     if (path := connection.profile_file) is not None:
@@ -241,7 +241,7 @@ class SigningRotation:
 
 
 def rotate_signing(
-    settings: Configuration, connection: Connection, ask: AskPassphrase, names: Sequence[str]
+    settings: Configuration, connection: RotationLedger, ask: AskPassphrase, names: Sequence[str]
 ) -> SigningRotation:
     """Creates new signing keys, records them, and waits until the running node uses them.
 

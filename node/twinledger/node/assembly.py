@@ -20,7 +20,7 @@ from twinledger.execution.results import Execution, Parent
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of
 from twinledger.node.calls.readers import THREADS as READERS
-from twinledger.node.calls.readers import Readers
+from twinledger.node.calls.readers import ReaderThreads
 from twinledger.node.certifying.divergence import DivergenceFinder
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.certifying.queries import HeadQueries
@@ -39,7 +39,7 @@ from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.reads import ReadHeights
-from twinledger.node.ordering.reconfiguration import Judge, Reconfigurer
+from twinledger.node.ordering.reconfiguration import ConfigurationCheck, Reconfigurer
 from twinledger.node.ordering.replica import Replica, ReplicaCallbacks
 from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers.dialling import Dialling
@@ -83,7 +83,7 @@ class Threads:
 
 
 class Parts:
-    """The working parts of a node. Nothing runs until `running.Node` starts their tasks."""
+    """The working parts of a node. Nothing runs until `running.RunningNode` starts their tasks."""
 
     def __init__(self, resources: Resources, protocol_versions: Collection[int]) -> None:
         """Builds the parts, each from those built before it."""
@@ -94,7 +94,7 @@ class Parts:
         parent = Parent.of(chain.header(chain.applied_height or 0))
         self.threads = threads = Threads()
         self.feed: Feed[Any] = Feed(parent.height)
-        self.readers = Readers(threads.reads)
+        self.readers = ReaderThreads(threads.reads)
         self.watchers = Watchers()
 
         transport = self._build_transport()
@@ -112,7 +112,7 @@ class Parts:
 
         self.monitors = self._build_monitors()
         self.reconfigurer = Reconfigurer(
-            judge=Judge(chain, folder.chain_id),
+            check=ConfigurationCheck(chain, folder.chain_id),
             replica=replica,
             certified_height=lambda: self.feed.certified_height,
             call_for_another=self.monitors.leader.call,
@@ -155,7 +155,7 @@ class Parts:
         self.heads.written()
 
     async def _leader_refused(self, refused: Sequence[Pending]) -> None:
-        await self.submission.judge(refused)
+        await self.submission.recheck_refused(refused)
 
     def _refusal(self) -> LedgerError | None:
         return LedgerError(Code.STOPPING) if self.stopping else self.monitors.refusal()
@@ -231,7 +231,7 @@ class Parts:
             limits=self._resources.limits,
             feed=self.feed,
             max_blocks_in_flight=self._resources.configuration.consensus.max_blocks_in_flight,
-            judge=self._leader_refused,
+            recheck_refused=self._leader_refused,
         )
 
     def _build_submission(self, parent: Parent) -> Submission:
@@ -345,7 +345,7 @@ def _core(resources: Resources) -> Raft:
         commit=resources.stores.committed,
         applied=Index(applied),
         configuration=load_configuration(resources.stores.chain),
-        verdict=Judge(resources.stores.chain, resources.folder.chain_id),
+        verdict=ConfigurationCheck(resources.stores.chain, resources.folder.chain_id),
         signatures=NodeSignatures(
             resources.folder.chain_id, resources.records, lambda: resources.held.held
         ),

@@ -22,7 +22,7 @@ from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load
 from twinledger.node.logs import configure_logs
 from twinledger.node.open_files import raise_limit
-from twinledger.node.running import Node
+from twinledger.node.running import RunningNode
 from twinledger.storage.disk.failure import StorageFailure
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.last_exit import LastExit
@@ -90,7 +90,7 @@ def run(
             min_free_bytes=configuration.storage.min_free_mib << 20,
         ) as folder:
             last_exit = _run_to_exit(
-                lambda: Node.start(
+                lambda: RunningNode.start(
                     folder, configuration, ask_passphrase, peer_profile, protocol_versions
                 )
             )
@@ -100,7 +100,7 @@ def run(
     return _report(last_exit)
 
 
-def _run_to_exit(start: Callable[[], Awaitable[Node]]) -> LastExit:
+def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
     try:
         asyncio.run(_run(start))
     except (LedgerError, StorageFailure) as error:
@@ -114,7 +114,7 @@ def _run_to_exit(start: Callable[[], Awaitable[Node]]) -> LastExit:
     return LastExit("STOPPED", "The node stopped when it was asked to.", "", 0, machine_us())
 
 
-async def _run(start: Callable[[], Awaitable[Node]]) -> None:
+async def _run(start: Callable[[], Awaitable[RunningNode]]) -> None:
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):

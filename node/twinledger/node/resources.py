@@ -9,7 +9,7 @@ from twinledger.consensus import NodeId, Term
 from twinledger.consortium.files.genesis import Genesis, chain_id
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Consortium, load_consortium
-from twinledger.consortium.nodes import Node as NodeRecord
+from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.credentials.key_files import AskOnce, AskPassphrase, passphrase_of_environment
 from twinledger.credentials.node_keys import NodeKeys
@@ -32,7 +32,7 @@ from twinledger.storage.folder.data_folder import DataFolder, Stores
 from twinledger.storage.folder.peer_memory import PeerMemory, PeerProgress
 from twinledger.v1.peer_service_pb2 import PeerHello
 
-Nodes: TypeAlias = Sequence[tuple[MemberName, NodeRecord]]
+Nodes: TypeAlias = Sequence[tuple[MemberName, Node]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,7 +206,7 @@ def opened_nodes(recovery: RecoveryFile) -> Nodes:
 
 def _record_of(
     nodes: Nodes, folder: DataFolder, configuration: Configuration
-) -> tuple[MemberName, NodeRecord]:
+) -> tuple[MemberName, Node]:
     """Returns this node's record from the ledger or, while that has none, from the join file."""
     joining = configuration.node.join
     for member, record in (*nodes, *(_joining(joining) if joining else ())):

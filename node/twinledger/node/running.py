@@ -33,7 +33,7 @@ logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
-class Node:
+class RunningNode:
     """A running node."""
 
     resources: Resources

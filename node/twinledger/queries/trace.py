@@ -23,7 +23,7 @@ class Direction(Enum):
     """From target to source."""
 
 
-class Relationship(NamedTuple):
+class Edge(NamedTuple):
     """One relationship, from its source to its target whatever the direction of the trace."""
 
     source: TwinId
@@ -40,7 +40,7 @@ class Neighbourhood:
 
     depths: dict[TwinId, int]
     """The fewest steps from the start to each twin; nearest first, then by id."""
-    relationships: list[Relationship]
+    relationships: list[Edge]
     """Every relationship between two of the twins, in the order in which it was visited."""
     truncated: bool
     """True if a relationship leads to a twin that a limit left out."""
@@ -76,25 +76,25 @@ def trace(
         raise ValueError(f"max_twins must lie between 1 and {MAX_TWINS}, not {max_twins}")
     downstream = direction is Direction.DOWNSTREAM
 
-    def edges_of(twin: TwinId) -> list[Relationship]:
+    def edges_of(twin: TwinId) -> list[Edge]:
         if downstream:
-            edges = {Relationship(twin, name, other) for name, other in outgoing(twin)}
+            edges = {Edge(twin, name, other) for name, other in outgoing(twin)}
         else:
-            edges = {Relationship(other, name, twin) for name, other in incoming(twin)}
+            edges = {Edge(other, name, twin) for name, other in incoming(twin)}
         return sorted(edge for edge in edges if not names or edge.name in names)
 
     return _walk(edges_of, start, downstream, max_depth, max_twins)
 
 
 def _walk(
-    edges_of: Callable[[TwinId], list[Relationship]],
+    edges_of: Callable[[TwinId], list[Edge]],
     start: TwinId,
     downstream: bool,
     max_depth: int,
     max_twins: int,
 ) -> Neighbourhood:
     depths = {start: 0}
-    visited: list[Relationship] = []
+    visited: list[Edge] = []
     level = [start]
     # The edges of the last level are read too: they reveal whether anything was left out, and they
     # may connect twins that were reached.

@@ -26,7 +26,7 @@ from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import Signer
 from twinledger.node.configuration import load
-from twinledger.node.running import Node
+from twinledger.node.running import RunningNode
 from twinledger.storage.folder.data_folder import DataFolder
 
 T = TypeVar("T")
@@ -51,7 +51,7 @@ class Honest:
 
     async def start(self) -> None:
         self.data = DataFolder.open(self.folder / "data", min_free_bytes=1 << 20)
-        self.node = await Node.start(self.data, load(self.folder / "node.toml"))
+        self.node = await RunningNode.start(self.data, load(self.folder / "node.toml"))
         self.running = asyncio.create_task(self._run())
 
     async def _run(self) -> None:

@@ -36,7 +36,7 @@ from twinledger.maintenance.recovery import (
     make_draft,
     survivor,
 )
-from twinledger.node.ordering.reconfiguration import Judge
+from twinledger.node.ordering.reconfiguration import ConfigurationCheck
 from twinledger.node.snapshots.certifying import CertifiedHeads
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.folder.data_folder import DataFolder
@@ -243,7 +243,7 @@ def test_a_node_takes_the_opening_entry_only_upon_its_fork_and_as_it_was_signed(
     begin_folder(tmp_path / "fresh", old.folder.genesis, FRESH, recovery, old)
     chain = Chain.open(tmp_path / "fresh", kept_heights=END)
     chain.begin()
-    judge = Judge(chain.stores.chain, chain.genesis.chain_id)
+    judge = ConfigurationCheck(chain.stores.chain, chain.genesis.chain_id)
     now = Configuration((NODE,))
     target = configuration_of(now, recovery)
     assert judge(now, target) is Verdict.WAIT

@@ -77,7 +77,7 @@ class Led:
             limits=Limits,
             feed=self.feed,
             max_blocks_in_flight=4,
-            judge=settle_nothing,
+            recheck_refused=settle_nothing,
         )
 
     def _leadership_changed(self) -> None:

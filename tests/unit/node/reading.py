@@ -4,17 +4,17 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 from typing import Any
 
-from twinledger.node.calls.intake import Sender
-from twinledger.node.calls.readers import THREADS, Readers
+from twinledger.node.calls.intake import CallSender
+from twinledger.node.calls.readers import THREADS, ReaderThreads
 
 
-def new_readers() -> Readers:
+def new_readers() -> ReaderThreads:
     """Its threads end with the test's process, or when nobody has them any more."""
-    return Readers(ThreadPoolExecutor(THREADS))
+    return ReaderThreads(ThreadPoolExecutor(THREADS))
 
 
-def sender(caller: str = "utility/device", party: str = "utility") -> Sender:
-    return Sender(caller, party, lambda: None)
+def sender(caller: str = "utility/device", party: str = "utility") -> CallSender:
+    return CallSender(caller, party, lambda: None)
 
 
 def a_caller() -> Any:

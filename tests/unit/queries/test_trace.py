@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from twinledger.queries.trace import Direction, Neighbourhood, Relationship, trace
+from twinledger.queries.trace import Direction, Edge, Neighbourhood, trace
 
 TWINS = [f"t{number}" for number in range(8)]
 EDGES = st.sets(
     st.builds(
-        Relationship,
+        Edge,
         source=st.sampled_from(TWINS),
         name=st.sampled_from(["feeds", "holds"]),
         target=st.sampled_from(TWINS),
@@ -26,7 +26,7 @@ NAMES = st.sampled_from([(), ("feeds",), ("holds",), ("feeds", "holds"), ("absen
 class Graph:
     """An edge source that remembers which twins it was asked about."""
 
-    def __init__(self, edges: Iterable[Relationship], backwards: bool = False) -> None:
+    def __init__(self, edges: Iterable[Edge], backwards: bool = False) -> None:
         self.edges = sorted(edges, reverse=backwards)
         self.asked: list[str] = []
 
@@ -51,7 +51,7 @@ def ask(
 
 
 def naive_depths(
-    edges: Iterable[Relationship], start: str, direction: Direction, max_depth: int
+    edges: Iterable[Edge], start: str, direction: Direction, max_depth: int
 ) -> dict[str, int]:
     """The distances, by relaxing every edge until nothing changes."""
     pairs = [
@@ -71,7 +71,7 @@ def naive_depths(
     return depths
 
 
-def leads_out(edges: Iterable[Relationship], inside: set[str], direction: Direction) -> bool:
+def leads_out(edges: Iterable[Edge], inside: set[str], direction: Direction) -> bool:
     if direction is Direction.DOWNSTREAM:
         return any(edge.source in inside and edge.target not in inside for edge in edges)
     return any(edge.target in inside and edge.source not in inside for edge in edges)
@@ -79,7 +79,7 @@ def leads_out(edges: Iterable[Relationship], inside: set[str], direction: Direct
 
 @given(EDGES, st.sampled_from(list(Direction)), st.integers(0, 6), NAMES)
 def test_a_trace_agrees_with_the_naive_model(
-    edges: set[Relationship], direction: Direction, max_depth: int, names: tuple[str, ...]
+    edges: set[Edge], direction: Direction, max_depth: int, names: tuple[str, ...]
 ) -> None:
     wanted = {edge for edge in edges if not names or edge.name in names}
     expected = naive_depths(wanted, "t0", direction, max_depth)
@@ -92,7 +92,7 @@ def test_a_trace_agrees_with_the_naive_model(
 
 
 @given(EDGES, st.integers(1, 8))
-def test_max_twins_keeps_the_nearest_twins(edges: set[Relationship], max_twins: int) -> None:
+def test_max_twins_keeps_the_nearest_twins(edges: set[Edge], max_twins: int) -> None:
     whole = ask(Graph(edges))
     result = ask(Graph(edges), max_twins=max_twins)
     assert list(result.depths.items()) == list(whole.depths.items())[:max_twins]
@@ -101,7 +101,7 @@ def test_max_twins_keeps_the_nearest_twins(edges: set[Relationship], max_twins: 
 
 @given(EDGES, st.sampled_from(list(Direction)), st.integers(1, 8))
 def test_the_answer_does_not_depend_on_the_order_of_the_edges(
-    edges: set[Relationship], direction: Direction, max_twins: int
+    edges: set[Edge], direction: Direction, max_twins: int
 ) -> None:
     forwards = ask(Graph(edges), direction=direction, max_twins=max_twins)
     backwards = ask(Graph(edges, backwards=True), direction=direction, max_twins=max_twins)
@@ -109,8 +109,8 @@ def test_the_answer_does_not_depend_on_the_order_of_the_edges(
     assert list(forwards.depths) == list(backwards.depths)
 
 
-def chain(length: int) -> list[Relationship]:
-    return [Relationship(f"n{i:05}", "feeds", f"n{i + 1:05}") for i in range(length)]
+def chain(length: int) -> list[Edge]:
+    return [Edge(f"n{i:05}", "feeds", f"n{i + 1:05}") for i in range(length)]
 
 
 def test_a_small_neighbourhood_never_asks_for_the_rest_of_the_graph() -> None:

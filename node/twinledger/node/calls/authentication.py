@@ -14,7 +14,7 @@ from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, load_conso
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import METADATA_KEY, ReadToken
 from twinledger.ledger.roles import Role
-from twinledger.node.calls.intake import Sender
+from twinledger.node.calls.intake import CallSender
 from twinledger.node.calls.methods import Audience, require_audience
 from twinledger.node.calls.rates import Rates
 from twinledger.node.clock import Clock
@@ -138,11 +138,11 @@ class Caller:
     audience: Audience
 
     @property
-    def sender(self) -> Sender:
+    def sender(self) -> CallSender:
         """The account to which its calls and reads are charged."""
         # Admins are a party of their own, so devices cannot crowd out those who may revoke them.
         party = self.record.member, self.record.role is Role.ADMIN
-        return Sender(self.record.identity, party, self.recheck)
+        return CallSender(self.record.identity, party, self.recheck)
 
     def recheck(self) -> None:
         """Refuses the caller if it has lost its rights; see `Authenticator.recheck`."""

@@ -33,9 +33,9 @@ from twinledger.credentials.certificates import to_der
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.node.calls.authentication import Authenticator, Caller
-from twinledger.node.calls.intake import Intake, OpenCall, Sender
+from twinledger.node.calls.intake import CallSender, Intake, OpenCall
 from twinledger.node.calls.methods import Audience, Method, Service, declared_methods, handler_name
-from twinledger.node.calls.readers import Readers, serialized
+from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers import bounds as peer_bounds
 from twinledger.storage.disk.failure import OutOfFiles
@@ -83,7 +83,7 @@ class Admission:
     intake: Intake
     authenticator: Authenticator | None
     """None where calls carry no token: peers present certificates, and health is open to anyone."""
-    readers: Readers | None
+    readers: ReaderThreads | None
     """None where no handler is a plain function."""
     expect_bytes: ExpectBytes | None
     """None where a call does not make its connection a known one."""
@@ -167,28 +167,28 @@ class Entrance:
         expect_bytes = partial(self.admission.expect_bytes, context.peer())
         return _Measured(requests, expect_bytes, self.method.request_bytes)
 
-    def sender(self, context: Context, caller: Caller | None) -> Sender:
+    def sender(self, context: Context, caller: Caller | None) -> CallSender:
         """Returns the account to which a call is charged."""
         if caller is not None:
             return caller.sender
         if self.method.audience is Audience.NODES:
             # Without TLS, nodes are distinguished by their connections.
             node = _certificate(context) or context.peer()
-            return Sender(node, node, _keep_rights)
+            return CallSender(node, node, _keep_rights)
         address = context.peer().rpartition(":")[0]
-        return Sender(address, network_of(address), _keep_rights)
+        return CallSender(address, network_of(address), _keep_rights)
 
     def answer(
-        self, sender: Sender, call: Callable[..., Any], *arguments: Any
+        self, sender: CallSender, call: Callable[..., Any], *arguments: Any
     ) -> Awaitable[Message | bytes]:
         """Calls a handler: a coroutine on the event loop, a plain function in a reader thread."""
         if iscoroutinefunction(call):
             return cast("Awaitable[Message | bytes]", call(*arguments))
         invariant(self.admission.readers is not None, f"{self.path} reads in a thread")
-        readers = cast("Readers", self.admission.readers)
+        readers = cast("ReaderThreads", self.admission.readers)
         return readers.run(sender, lambda: serialized(call(*arguments)))
 
-    def hold(self, sender: Sender, context: Context, answer: Message | bytes) -> bytes:
+    def hold(self, sender: CallSender, context: Context, answer: Message | bytes) -> bytes:
         """Serializes a unary answer, and reserves memory for it until the call is done.
 
         The caller must keep no other reference to the answer: gRPC keeps the stack frames of a

@@ -33,7 +33,7 @@ _RETRY_AFTER_US: Final = 500_000
 Result = TypeVar("Result")
 
 
-class Sender(NamedTuple):
+class CallSender(NamedTuple):
     """The account to which a call is charged.
 
     Attributes:
@@ -131,7 +131,7 @@ class Intake:
         self._shares: dict[Hashable, _Share] = {}
 
     @asynccontextmanager
-    async def open(self, sender: Sender) -> "AsyncIterator[OpenCall]":
+    async def open(self, sender: CallSender) -> "AsyncIterator[OpenCall]":
         """Counts a call while it is open, and reserves room for its messages.
 
         Raises:
@@ -159,7 +159,7 @@ class Intake:
             if not share.calls:
                 del self._shares[caller]
 
-    def answer(self, sender: Sender, count: int) -> Callable[[], None]:
+    def answer(self, sender: CallSender, count: int) -> Callable[[], None]:
         """Reserves room for an answer. Call the result once the client has read it or has left.
 
         Raises:

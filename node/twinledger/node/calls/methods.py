@@ -71,7 +71,7 @@ def rpc(
 
     The handler takes the request. For PER_CALLER and LEDGER_READERS it also takes the `Caller`, and
     for NODES the calling node's certificate. A coroutine, or the async generator of a stream, runs
-    on the event loop. A plain function runs in a thread of `Readers` and may read the disk.
+    on the event loop. A plain function runs in a thread of `ReaderThreads` and may read the disk.
     """
 
     def declare(handler: Handler) -> Handler:

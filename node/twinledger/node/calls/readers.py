@@ -20,7 +20,7 @@ from google.protobuf.message import Message
 
 from twinledger.credentials.channels import ANSWER_BYTES_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import Sender
+from twinledger.node.calls.intake import CallSender
 
 THREADS: Final = 4
 SECONDS_MAX: Final = 10.0
@@ -83,7 +83,7 @@ def check_read(scanned_bytes: int) -> None:
         raise ReadEnded(LedgerError(Code.ANSWER_TOO_LARGE, detail))
 
 
-class Readers:
+class ReaderThreads:
     """Gives callers turns at the threads. Used by the event loop only."""
 
     def __init__(self, threads: Executor) -> None:
@@ -94,7 +94,7 @@ class Readers:
 
     async def run(
         self,
-        sender: Sender,
+        sender: CallSender,
         work: Callable[Arguments, Result],
         *args: Arguments.args,
         **kwargs: Arguments.kwargs,

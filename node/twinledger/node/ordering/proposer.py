@@ -91,7 +91,7 @@ class Proposer:
     limits: Callable[[], Limits]
     feed: Feed[Any]
     max_blocks_in_flight: int
-    judge: Callable[[Sequence[Pending]], Awaitable[None]]
+    recheck_refused: Callable[[Sequence[Pending]], Awaitable[None]]
     """Settles the transactions that the leader refused and that this node now refuses too."""
     pace: Pace = field(default_factory=Pace)
     _forward_part: int = 1
@@ -231,7 +231,7 @@ class Proposer:
             # POOL_FULL says nothing about the transaction itself.
             full = Code.POOL_FULL.value
             faulted = [p for p in pending if refused.get(p.id, full) != full]
-            await self.judge(faulted)
+            await self.recheck_refused(faulted)
             self._log_refusals(
                 leader, [f"{p.id.hex()}: {refused[p.id]}" for p in faulted if p.id in self.pool]
             )

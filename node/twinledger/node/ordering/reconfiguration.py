@@ -35,7 +35,7 @@ logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
-class Judge:
+class ConfigurationCheck:
     """The core's `verdict`: checks a configuration against this node's ledger."""
 
     chain: ChainStore
@@ -75,13 +75,13 @@ class Reconfigurer:
     """Takes the leader's steps towards the agreed set, one at a time.
 
     Attributes:
-        judge: Gives access to the consortium in this node's ledger.
+        check: Gives access to the consortium in this node's ledger.
         replica: This node's part in consensus.
         certified_height: Returns the newest certified height.
         call_for_another: Calls for another leader, as the operator may.
     """
 
-    judge: Judge
+    check: ConfigurationCheck
     replica: Replica
     certified_height: Callable[[], int]
     call_for_another: Callable[[], None]
@@ -92,7 +92,7 @@ class Reconfigurer:
 
     def step(self) -> None:
         """Proposes the next configuration if this node leads and one is due. Called regularly."""
-        core, chain = self.replica.core, self.judge.chain
+        core, chain = self.replica.core, self.check.chain
         leader = core.leader
         if leader is None or not self.replica.leads:
             self._watch(leader)
@@ -100,7 +100,7 @@ class Reconfigurer:
         if load_configuration(chain).members != core.configuration.members:
             return  # the ledger must first record the voters, to know whose votes are needed
         height = chain.consortium_changed_at
-        consortium = self.judge.consortium(height)
+        consortium = self.check.consortium(height)
         caught_up = {leader, *(node for node, each in core.progress.items() if each.caught_up)}
         agreed = agreed_nodes(consortium)
         candidates = sorted(caught_up.intersection(core.configuration.voters, agreed))
@@ -127,7 +127,7 @@ class Reconfigurer:
         Only a leader can propose its own removal, so a member that was voted out could otherwise
         lead for as long as it likes.
         """
-        consortium = self.judge.consortium(self.judge.chain.consortium_changed_at)
+        consortium = self.check.consortium(self.check.chain.consortium_changed_at)
         if leader not in {node.node_id for _, node in consortium.leaving}:
             self._overstayed = 0
             return

@@ -214,7 +214,7 @@ class Submission:
         else:
             self._give_up(waiting, f"block {height} holds it, but it did not count: {refusal.code}")
 
-    async def judge(self, refused: Sequence[Pending]) -> None:
+    async def recheck_refused(self, refused: Sequence[Pending]) -> None:
         """Gives up on the transactions that the leader refused and that now fail our checks too."""
         prepared = await self._prepared([pending.raw for pending in refused], _REFUSED)
         async for pending, item in in_pieces(zip(refused, prepared, strict=True)):

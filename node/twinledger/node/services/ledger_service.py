@@ -13,7 +13,7 @@ from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.calls.authentication import Caller
 from twinledger.node.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, rpc
-from twinledger.node.calls.readers import Readers, serialized
+from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.ordering.reads import ReadHeights
@@ -50,7 +50,7 @@ class LedgerService:
     reads: ReadHeights
     heads: Heads
     proving: Proving
-    readers: Readers
+    readers: ReaderThreads
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
     async def submit(self, request: pb.SubmitRequest, caller: Caller) -> pb.SubmitResponse:

@@ -37,9 +37,9 @@ from twinledger.consensus import (
 from twinledger.credentials.certificates import fingerprint
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.node.calls.intake import Closable, Gate, Sender
+from twinledger.node.calls.intake import CallSender, Closable, Gate
 from twinledger.node.calls.methods import FIELDS, FRAME_BYTES, LISTS, Audience, rpc
-from twinledger.node.calls.readers import Readers, serialized, take_at_most
+from twinledger.node.calls.readers import ReaderThreads, serialized, take_at_most
 from twinledger.node.calls.shares import Shares
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.proposer import FORWARD_BYTES
@@ -129,7 +129,7 @@ class PeerService:
     """Called with a peer's call for another leader."""
     thread: Executor
     """Decodes large messages, so that they do not block the event loop."""
-    readers: Readers
+    readers: ReaderThreads
     greeting_s: float = GREETING_S
     stream_shares: Shares = field(default_factory=Shares)
     question_shares: Shares = field(default_factory=Shares)
@@ -304,7 +304,7 @@ class PeerService:
                 took_s = time.thread_time() - began_s
 
         try:
-            return await self.readers.run(Sender(node, node, lambda: None), read)
+            return await self.readers.run(CallSender(node, node, lambda: None), read)
         finally:
             self.call_shares.take(node, took_s - _READ_COST_S)
 

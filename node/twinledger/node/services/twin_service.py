@@ -19,7 +19,7 @@ from twinledger.node.calls.methods import (
     page_size,
     rpc,
 )
-from twinledger.node.calls.readers import Readers, serialized
+from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.services.rendering import twin_message
 from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
@@ -76,7 +76,7 @@ class TwinService:
     updates: Updates
     feed: Feed[Any]
     watchers: Watchers
-    readers: Readers
+    readers: ReaderThreads
     cursor_every_s: float = _CURSOR_EVERY_S
 
     @rpc(Audience.PER_CALLER, FIELDS)

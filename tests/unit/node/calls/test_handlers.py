@@ -29,9 +29,9 @@ from twinledger.node.calls.handlers import (
     network_of,
     service_handler,
 )
-from twinledger.node.calls.intake import Intake, Sender
+from twinledger.node.calls.intake import CallSender, Intake
 from twinledger.node.calls.methods import FIELDS, Audience, Method, Service, rpc
-from twinledger.node.calls.readers import Readers
+from twinledger.node.calls.readers import ReaderThreads
 from twinledger.storage.disk.failure import OutOfFiles
 
 SOFT_LIMIT_BYTES = 8192
@@ -118,7 +118,7 @@ def port() -> Intake:
 
 
 def admission(
-    intake: Intake, expect_bytes: ExpectBytes | None = None, readers: Readers | None = None
+    intake: Intake, expect_bytes: ExpectBytes | None = None, readers: ReaderThreads | None = None
 ) -> Admission:
     return Admission(
         intake=intake,
@@ -133,7 +133,7 @@ async def check_health(
     implementation: Service,
     intake: Intake,
     expect_bytes: ExpectBytes | None = None,
-    readers: Readers | None = None,
+    readers: ReaderThreads | None = None,
     requests: AsyncIterator[bytes] | None = None,
 ) -> object:
     """Call a service as gRPC does, with the smallest request there is."""
@@ -255,7 +255,7 @@ def test_an_answer_that_finds_no_room_is_no_refusal_of_what_it_is_about(
     unused = cast("Any", object())
     method = Method(Audience.PER_CALLER, FIELDS, submits=submits)
     entrance = Entrance("/", method, replace(admission(port()), authenticator=unused))
-    sender, answer = Sender("a/device", "a", lambda: None), bytes(1 << 20)
+    sender, answer = CallSender("a/device", "a", lambda: None), bytes(1 << 20)
     with refused(code):
         for _ in range(1000):
             entrance.hold(sender, cast("Any", Context()), answer)

@@ -13,7 +13,7 @@ from tests.unit.client.looped import looped
 from tests.unit.consortium.governed import World
 from twinledger.consortium.storing import bury_member
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.intake import FairShares, Intake, OpenCall, Sender
+from twinledger.node.calls.intake import CallSender, FairShares, Intake, OpenCall
 from twinledger.node.serving import Ports
 
 FOR_EVER_S = 1e6
@@ -39,7 +39,7 @@ def intake(
 def call(
     port: Intake, caller: str, party: str = "", check: Callable[[], None] = lambda: None
 ) -> AbstractAsyncContextManager[OpenCall]:
-    return port.open(Sender(caller, party or caller, check))
+    return port.open(CallSender(caller, party or caller, check))
 
 
 async def outcome(port: Intake, caller: str, party: str = "") -> str:
@@ -139,13 +139,13 @@ async def test_open_calls_of_a_caller_are_bounded_however_little_they_send() -> 
 def test_answers_that_are_not_taken_are_bounded_and_one_of_any_size_passes() -> None:
     port = intake(each=20)
     caller, neighbour, stranger = (
-        Sender(name, party, lambda: None) for name, party in ("aa", "ba", "cb")
+        CallSender(name, party, lambda: None) for name, party in ("aa", "ba", "cb")
     )
     taken = port.answer(caller, 3 * MESSAGE)
     with pytest.raises(LedgerError, match="OVERLOADED"):
         port.answer(caller, 1)
     port.answer(neighbour, 5 * MESSAGE)()
-    held = [port.answer(Sender(str(each), "a", lambda: None), MESSAGE) for each in range(9)]
+    held = [port.answer(CallSender(str(each), "a", lambda: None), MESSAGE) for each in range(9)]
     with pytest.raises(LedgerError, match="OVERLOADED"):
         port.answer(neighbour, MESSAGE)
     port.answer(stranger, 4 * MESSAGE)()

@@ -111,7 +111,7 @@ async def test_what_is_scanned_for_one_answer_is_bounded(monkeypatch: pytest.Mon
 @looped
 async def test_the_limits_of_a_read_do_not_apply_to_its_threads_next_work() -> None:
     with ThreadPoolExecutor(1) as thread:
-        await readers.Readers(thread).run(sender(), str)
+        await readers.ReaderThreads(thread).run(sender(), str)
         assert thread.submit(check_read, 1 << 40).exception() is None
 
 

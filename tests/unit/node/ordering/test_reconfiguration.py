@@ -11,7 +11,7 @@ from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.node.ordering.reconfiguration import (
     LEAVING_LEADER_STEPS,
     LEAVING_STEPS,
-    Judge,
+    ConfigurationCheck,
     Reconfigurer,
 )
 
@@ -37,8 +37,8 @@ class Leader:
         self.progress = {node: SimpleNamespace(caught_up=True, match=9) for node in others}
         chain: Any = self
         replica: Any = self
-        judge = Judge(chain, self.world.chain_id)
-        self.reconfigurer = Reconfigurer(judge, replica, lambda: self.certified_height, self.call)
+        check = ConfigurationCheck(chain, self.world.chain_id)
+        self.reconfigurer = Reconfigurer(check, replica, lambda: self.certified_height, self.call)
 
     @property
     def consortium_changed_at(self) -> int:

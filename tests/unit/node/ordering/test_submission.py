@@ -141,7 +141,7 @@ async def test_a_refusal_counts_only_when_this_nodes_own_checks_refuse_too(tmp_p
             known = parse(raw, here.chain.genesis.limits).id
             here.node.pool.add(known, raw, 1 << 60, 20, CALLER)
             here.node.feed.subscribe(known, outcomes.append)
-        await here.submission.judge(here.node.pool.take(2, 10_000, 10_000))
+        await here.submission.recheck_refused(here.node.pool.take(2, 10_000, 10_000))
         # Other nodes have had it, so it may be on its way into a block.
         assert [outcome.code for outcome in outcomes] == [Code.OUTCOME_UNKNOWN]
         assert "EXPIRED" in outcomes[0].detail

@@ -10,7 +10,7 @@ from tests.unit.consortium.recovery.drafting import recovery
 from tests.unit.ledger.refusals import refused
 from twinledger.consensus import Configuration, Index, NodeId, Verdict
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.ordering.reconfiguration import Judge
+from twinledger.node.ordering.reconfiguration import ConfigurationCheck
 from twinledger.storage.chain.reader import ChainReader
 
 STRANGER = NodeId("stranger")
@@ -26,25 +26,25 @@ def chain(tmp_path: Path) -> Iterator[Chain]:
 
 
 def test_a_node_nobody_agreed_on_is_refused(chain: Chain) -> None:
-    judge = Judge(chain.stores.chain, b"")
+    check = ConfigurationCheck(chain.stores.chain, b"")
     for target in (
         Configuration((NODE,), learners=(STRANGER,)),
         Configuration((NODE, STRANGER)),
         Configuration((STRANGER,), removed=(NODE,)),
     ):
-        assert judge(NOW, target) is Verdict.REFUSE
+        assert check(NOW, target) is Verdict.REFUSE
 
 
 def test_what_the_ledger_calls_for_is_accepted(chain: Chain) -> None:
-    judge = Judge(chain.stores.chain, b"")
+    check = ConfigurationCheck(chain.stores.chain, b"")
     left = Configuration((NODE,), removed=(STRANGER,))
-    assert judge(Configuration((NODE, STRANGER)), left) is Verdict.ACCEPT
+    assert check(Configuration((NODE, STRANGER)), left) is Verdict.ACCEPT
 
 
 def test_a_warrant_that_is_not_executed_here_yet_waits(chain: Chain) -> None:
-    judge = Judge(chain.stores.chain, b"")
+    check = ConfigurationCheck(chain.stores.chain, b"")
     target = Configuration((NODE,), warrant=Index(chain.height + 1))
-    assert judge(NOW, target) is Verdict.WAIT
+    assert check(NOW, target) is Verdict.WAIT
 
 
 def test_the_height_of_the_last_change_is_known(chain: Chain) -> None:
@@ -67,8 +67,8 @@ def recovering(chain: Chain, record: bytes) -> Configuration:
     ids=["garbage", "another chain's", "half a character", "endless nesting", "an endless number"],
 )
 def test_a_recovery_is_refused_whatever_its_leader_put_into_it(chain: Chain, record: bytes) -> None:
-    judge = Judge(chain.stores.chain, chain.genesis.chain_id)
-    assert judge(NOW, recovering(chain, record)) is Verdict.REFUSE
+    check = ConfigurationCheck(chain.stores.chain, chain.genesis.chain_id)
+    assert check(NOW, recovering(chain, record)) is Verdict.REFUSE
 
 
 def test_a_recovery_is_not_refused_because_this_nodes_disk_fails(
@@ -77,7 +77,7 @@ def test_a_recovery_is_not_refused_because_this_nodes_disk_fails(
     def broken(_reader: ChainReader, _key: bytes) -> bytes:
         raise LedgerError(Code.DISK_FAILED)
 
-    judge = Judge(chain.stores.chain, chain.genesis.chain_id)
+    check = ConfigurationCheck(chain.stores.chain, chain.genesis.chain_id)
     monkeypatch.setattr(ChainReader, "get", broken)
     with refused(Code.DISK_FAILED):
-        judge(NOW, recovering(chain, recovery().raw))
+        check(NOW, recovering(chain, recovery().raw))
