@@ -19,8 +19,8 @@ async def lying(heads: Heads, cosigned: Cosigned) -> None:
     if head.size > 1:
         root = sha256(b"another history").digest()
         invented = Checkpoint(head.origin, head.size - 1, root)
-        signed = cosign(heads.signer, heads.name, invented, cosignature.timestamp_s)
-        for peer in heads.transport.peers.values():
+        signed = cosign(heads.witness.signer, heads.witness.name, invented, cosignature.timestamp_s)
+        for peer in heads.network.transport.peers.values():
             peer.cosign([encode_head(SignedHead(invented, signed))])
     await honest(heads, cosigned)
 

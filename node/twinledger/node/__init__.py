@@ -11,7 +11,7 @@ A node starts in these steps:
     resources: opens the keys and the stores, and checks them against each other.
     assembly: builds the working parts and routes the events between them.
     serving: puts the services on the two ports.
-    running: runs the parts' tasks and shuts them down. `RunningNode.start` calls the three steps above.
+    running: runs the parts' tasks and shuts them down. Its `start` calls the three steps above.
 
 The folders, in the order in which a transaction passes them:
 

@@ -22,7 +22,7 @@ from twinledger.ledger.heads.checkpoint import epoch_of
 from twinledger.node.calls.readers import THREADS as READERS
 from twinledger.node.calls.readers import ReaderThreads
 from twinledger.node.certifying.divergence import DivergenceFinder
-from twinledger.node.certifying.heads import Heads
+from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
 from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.certifying.restoring import note_changes, opening_height, restore_keeper
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
@@ -49,7 +49,7 @@ from twinledger.node.peers.vote_signatures import NodeSignatures
 from twinledger.node.resources import Resources, opened_nodes, opening_term
 from twinledger.node.services.watchers import Watchers
 from twinledger.node.snapshots.fetching import SnapshotFetcher
-from twinledger.node.snapshots.taking import SnapshotTaker
+from twinledger.node.snapshots.taking import SnapshotTaker, SnapshotThreads
 
 logger = logging.getLogger(__name__)
 
@@ -202,18 +202,18 @@ class Parts:
         queries = HeadQueries(transport, resources.hello, keeper.own.origin, threads.certificates)
         heads = Heads(
             keeper=keeper,
-            book=stores.heads,
-            mark=stores.head_mark,
-            name=witness_name(resources.member, resources.folder.node_id),
-            signer=resources.keys.witness,
-            log=stores.log,
-            transport=transport,
-            leader=lambda: self.replica.core.leader,
+            stores=stores,
+            witness=OwnWitness(
+                name=witness_name(resources.member, resources.folder.node_id),
+                signer=resources.keys.witness,
+                mark=stores.head_mark,
+            ),
+            threads=HeadThreads(signing=threads.heads, checks=threads.certificates),
+            network=HeadNetwork(
+                transport=transport, queries=queries, leader=lambda: self.replica.core.leader
+            ),
             feed=self.feed,
-            thread=threads.heads,
-            checks=threads.certificates,
             sign_again_s=resources.configuration.heads.sign_again_s,
-            queries=queries,
             set_number=load_consortium(stores.chain).set_number,
             diverged=DivergenceFinder(keeper.own, stores.chain, queries).examine,
         )
@@ -286,17 +286,15 @@ class Parts:
         )
 
     def _build_snapshot_taker(self) -> SnapshotTaker:
-        stores, folder = self._resources.stores, self._resources.folder
+        threads, folder = self.threads, self._resources.folder
         settings, newest = self._resources.configuration.storage, folder.snapshots.newest()
         return SnapshotTaker(
-            chain=stores.chain,
-            log=stores.log,
-            book=stores.heads,
+            stores=self._resources.stores,
             folder=folder.snapshots,
             chain_id=folder.chain_id,
-            thread=self.threads.snapshots,
-            disk=self.threads.disk,
-            execution=self.threads.execution,
+            threads=SnapshotThreads(
+                snapshots=threads.snapshots, disk=threads.disk, execution=threads.execution
+            ),
             every=settings.snapshot_every,
             keep_blocks=settings.keep_blocks,
             certified=self._certified_height,

@@ -25,7 +25,7 @@ from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.peer_service import PeerService
 from twinledger.node.services.updates import Updates
-from twinledger.node.snapshots.taking import SnapshotTaker
+from twinledger.node.snapshots.taking import SnapshotTaker, SnapshotThreads
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.snapshots.content import remembered
 from twinledger.storage.snapshots.files import SnapshotFolder
@@ -81,14 +81,14 @@ def taking(
 ) -> SnapshotTaker:
     newest = chain.folder.snapshots.newest()
     return SnapshotTaker(
-        chain=chain.stores.chain,
-        log=chain.stores.log,
-        book=chain.stores.heads,
+        stores=chain.stores,
         folder=chain.folder.snapshots,
         chain_id=chain.genesis.chain_id,
-        thread=ThreadPoolExecutor(1),
-        disk=ThreadPoolExecutor(1),
-        execution=ThreadPoolExecutor(1),
+        threads=SnapshotThreads(
+            snapshots=ThreadPoolExecutor(1),
+            disk=ThreadPoolExecutor(1),
+            execution=ThreadPoolExecutor(1),
+        ),
         every=every,
         keep_blocks=keep_blocks,
         certified=lambda: certified,

@@ -33,9 +33,8 @@ from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.peers.bounds import COSIGNATURES_MAX
 from twinledger.node.peers.transport import Peer, Transport
-from twinledger.storage.heads.book import HeadBook
+from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.heads.mark import HeadMark, SignedMark
-from twinledger.storage.log.store import LogStore
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
 SAVE_S: Final = 0.2
@@ -65,27 +64,48 @@ Cosigned = list[tuple[Checkpoint, Cosignature]]
 logger = logging.getLogger(__name__)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OwnWitness:
+    """This node as a witness."""
+
+    name: str
+    """The witness name under which this node signs."""
+    signer: MessageSigner
+    mark: HeadMark | None
+    """The signing mark; None if this node may not sign with its data folder."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HeadThreads:
+    """The threads in which heads are signed, stored and checked."""
+
+    signing: Executor
+    """A single thread, so that marks and records are written in order."""
+    checks: Executor
+    """Checks the signatures of other witnesses."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HeadNetwork:
+    """The means of exchanging heads with the other nodes."""
+
+    transport: Transport
+    queries: HeadQueries
+    leader: Callable[[], NodeId | None]
+    """Returns the current leader, if it is known."""
+
+
 @dataclass(slots=True, kw_only=True)
 class Heads:
     """Signs, gathers and stores heads. Everything but the threads' work runs on the event loop."""
 
     keeper: HeadKeeper
-    book: HeadBook
-    mark: HeadMark | None
-    """The signing mark; None if this node may not sign with its data folder."""
-    name: str
-    """The witness name under which this node signs."""
-    signer: MessageSigner
-    log: LogStore
-    transport: Transport
-    leader: Callable[[], NodeId | None]
-    """Returns the current leader, if it is known."""
+    stores: Stores
+    witness: OwnWitness
+    threads: HeadThreads
+    network: HeadNetwork
     feed: Feed[Any]
-    thread: Executor
-    """A single thread, so that marks and records are written in order."""
-    checks: Executor
     sign_again_s: float
-    queries: HeadQueries
     set_number: int
     """The number of the witness set after the newest executed block."""
     diverged: Callable[[Certificate], Awaitable[LedgerError]]
@@ -124,8 +144,8 @@ class Heads:
         """Whether this node may sign: it has its key's signing mark, and that key is a witness."""
         if self._epoch_over or not self.has_own_mark:
             return False
-        named = self.keeper.gathering.named(self.name)
-        return any(witness.public_key == self.signer.public_key for witness in named)
+        named = self.keeper.gathering.named(self.witness.name)
+        return any(witness.public_key == self.witness.signer.public_key for witness in named)
 
     # Inputs.
 
@@ -146,7 +166,7 @@ class Heads:
     def received(self, sender: NodeId, batch: CosignatureBatch) -> None:
         """Called with the cosignatures that another node sent."""
         heads = decode_heads(batch, self.keeper.own.origin)
-        leads = self._uses_leader and sender == self.leader()
+        leads = self._uses_leader and sender == self.network.leader()
         self.keeper.received(heads, self._witness_of(sender), leads=leads)
         self._to_check.set()
         if batch.asks:
@@ -189,29 +209,29 @@ class Heads:
             await self._to_sign.wait()
             self._to_sign.clear()
             while batch := self._batch():
-                cosigned = await loop.run_in_executor(self.thread, self._sign, batch)
+                cosigned = await loop.run_in_executor(self.threads.signing, self._sign, batch)
                 await self._distribute(cosigned)
 
     def _batch(self) -> tuple[Checkpoint, ...]:
         if not self.signs:
             return ()
-        signing, durable = self.keeper.signing, self.log.last_index() + 1
+        signing, durable = self.keeper.signing, self.stores.log.last_index() + 1
         batch = signing.batch(durable, self.keeper.gathering.barrier)
         again, self._again = self._again, False
         return batch or (signing.again(durable) if again else ())
 
     def _sign(self, batch: Sequence[Checkpoint]) -> Cosigned:
         """Writes the signing mark of the newest head, and only then signs the batch."""
-        if self.mark is None:
+        if self.witness.mark is None:
             return []
-        newest, now = batch[-1], self.transport.clock.now_us() // 1_000_000
-        key = self.signer.public_key
-        self.log.note_signed(newest.size)
-        self.mark.advance(SignedMark(key, newest.origin, newest.size, newest.root, now))
-        return [(head, cosign(self.signer, self.name, head, now)) for head in batch]
+        newest, now = batch[-1], self.network.transport.clock.now_us() // 1_000_000
+        key = self.witness.signer.public_key
+        self.stores.log.note_signed(newest.size)
+        self.witness.mark.advance(SignedMark(key, newest.origin, newest.size, newest.root, now))
+        return [(head, cosign(self.witness.signer, self.witness.name, head, now)) for head in batch]
 
     async def _distribute(self, cosigned: Cosigned) -> None:
-        findings = self.keeper.signed(cosigned, self.signer.public_key)
+        findings = self.keeper.signed(cosigned, self.witness.signer.public_key)
         self._newest, self._quiet = SignedHead(*cosigned[-1]), False
         messages = [encode_head(SignedHead(*each)) for each in cosigned]
         for peer in self._recipients([head.size for head, _ in cosigned]):
@@ -221,7 +241,7 @@ class Heads:
 
     def _recipients(self, sizes: Sequence[int]) -> list[Peer]:
         """Returns the peers that get this node's cosignatures of heads of these sizes."""
-        peers, leader, now_s = self.transport.peers, self.leader(), time.monotonic()
+        peers, leader, now_s = self.network.transport.peers, self.network.leader(), time.monotonic()
         # For the head of a change of the witnesses, every node wants all signatures.
         change = any(map(self.keeper.gathering.is_change, sizes))
         if leader is None or change or self._bypasses_leader or not self._uses_leader:
@@ -234,8 +254,8 @@ class Heads:
 
     def _send_newest(self, node_id: NodeId, *, asks: bool = False) -> None:
         newest = [] if self._newest is None else [encode_head(self._newest)]
-        if (newest or asks) and node_id in self.transport.peers:
-            self.transport.peers[node_id].cosign(newest, asks=asks)
+        if (newest or asks) and node_id in self.network.transport.peers:
+            self.network.transport.peers[node_id].cosign(newest, asks=asks)
 
     async def _bypass_when_late(self) -> None:
         """Bypasses the leader whenever this node's heads wait too long for a certificate."""
@@ -247,7 +267,7 @@ class Heads:
     def _bypass_leader(self) -> None:
         if self._uses_leader and not self._bypasses_leader:
             self._bypass_until_s = time.monotonic() + BYPASS_S
-            for node_id in self.transport.peers:
+            for node_id in self.network.transport.peers:
                 self._send_newest(node_id, asks=True)
 
     @property
@@ -267,7 +287,7 @@ class Heads:
             self._to_check.clear()
             await self._apply(Findings(contrary=self._contrary))
             while (check := self.keeper.next_check()) is not None:
-                valid = await loop.run_in_executor(self.checks, check.run)
+                valid = await loop.run_in_executor(self.threads.checks, check.run)
                 await self._apply(self.keeper.checked(check, valid))
 
     async def _apply(self, findings: Findings) -> None:
@@ -275,12 +295,17 @@ class Heads:
         for evidence in findings.evidence:
             logger.error("a witness signed two histories", extra={"witness": evidence.witness})
             await loop.run_in_executor(
-                self.thread, self.book.note_evidence, evidence.public_key, evidence.encode()
+                self.threads.signing,
+                self.stores.heads.note_evidence,
+                evidence.public_key,
+                evidence.encode(),
             )
         certificate = findings.certificate
         if certificate is not None and findings.changes_witnesses:
             size, raw = certificate.checkpoint.size, certificate.raw
-            await loop.run_in_executor(self.thread, self.book.note_change, size, raw)
+            await loop.run_in_executor(
+                self.threads.signing, self.stores.heads.note_change, size, raw
+            )
             self._to_sign.set()  # the change is certified, so larger heads may be signed
         if findings.contrary is not None:
             raise await self.diverged(findings.contrary)
@@ -292,7 +317,7 @@ class Heads:
         certificate = findings.certificate
         if certificate is None:
             return
-        if self._uses_leader and self.leader() == self.name.partition("/")[2]:
+        if self._uses_leader and self.network.leader() == self.witness.name.partition("/")[2]:
             self._pass_on([SignedHead(certificate.checkpoint, c) for c in certificate.cosignatures])
         self._unsaved = certificate
         self._idle_periods, size, own_size = 0, certificate.checkpoint.size, self.keeper.own.size
@@ -308,7 +333,7 @@ class Heads:
             self.keeper.idle()
             # Passed on so that both heads of a double signer reach one node.
             held = self.keeper.suspicions.heads
-            self._pass_on([head for head in held if head.cosignature.name != self.name])
+            self._pass_on([head for head in held if head.cosignature.name != self.witness.name])
             self._again, self._quiet = self._quiet, True
             self._idle_periods += 1
             if self._idle_periods > IDLE_PERIODS:
@@ -320,7 +345,7 @@ class Heads:
         """Asks peers for missing certificates and paths, in its own task: they may be slow."""
         while True:
             await asyncio.sleep(min(QUERY_S, self.sign_again_s))
-            async for certificate in self.queries.missed(self.keeper.gathering):
+            async for certificate in self.network.queries.missed(self.keeper.gathering):
                 await self._apply(self.keeper.learned(certificate))
                 self._to_check.set()
             await self._ask()
@@ -328,12 +353,12 @@ class Heads:
     def _pass_on(self, heads: Sequence[SignedHead]) -> None:
         """Sends other witnesses' cosignatures to all peers."""
         messages = [encode_head(head) for head in heads[:COSIGNATURES_MAX]]
-        for peer in self.transport.peers.values():
+        for peer in self.network.transport.peers.values():
             peer.cosign(messages)
 
     async def _ask(self) -> None:
         for question in self.keeper.suspicions.questions():
-            async for root_within, path in self.queries.answers(question):
+            async for root_within, path in self.network.queries.answers(question):
                 evidence = self.keeper.answered(question, root_within, path)
                 if evidence is not None:
                     await self._apply(Findings(evidence=(evidence,)))
@@ -346,18 +371,19 @@ class Heads:
             unsaved, self._unsaved = self._unsaved, None
             if unsaved is not None:
                 seen = dict(self.keeper.suspicions.seen)
-                await loop.run_in_executor(self.thread, self._write, unsaved, seen)
+                await loop.run_in_executor(self.threads.signing, self._write, unsaved, seen)
 
     def _write(self, certificate: Certificate, seen: dict[bytes, SignedHead]) -> None:
-        self.book.note_newest(certificate.raw)
-        self.book.note_seen(seen)
+        self.stores.heads.note_newest(certificate.raw)
+        self.stores.heads.note_seen(seen)
 
     # Status.
 
     @property
     def has_own_mark(self) -> bool:
         """Whether the folder's signing mark belongs to this key and ledger, or is still unused."""
-        return self.mark is not None and (not self.mark.mark.size or self._is_own(self.mark.mark))
+        mark = self.witness.mark
+        return mark is not None and (not mark.mark.size or self._is_own(mark.mark))
 
     @property
     def certification_waits(self) -> bool:
@@ -368,7 +394,7 @@ class Heads:
         return self._waiting is not None and time.monotonic() - self._waiting[1] > seconds
 
     def _is_own(self, mark: SignedMark) -> bool:
-        return (mark.key, mark.origin) == (self.signer.public_key, self.keeper.own.origin)
+        return (mark.key, mark.origin) == (self.witness.signer.public_key, self.keeper.own.origin)
 
     def _witness_of(self, node_id: NodeId) -> str:
         return self.keeper.gathering.name_of_node(node_id)

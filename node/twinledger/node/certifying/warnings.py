@@ -46,13 +46,13 @@ def disqualified(consortium: Consortium) -> Iterable[str]:
 
 
 def _why_silent(heads: Heads, consortium: Consortium) -> str:
-    if heads.mark is None:
+    if heads.witness.mark is None:
         return "This node signs no heads: its folder has no head.mark (restored, or deleted)."
-    if heads.name in disqualified(consortium):
+    if heads.witness.name in disqualified(consortium):
         return "This node signs no heads: its witness key is disqualified."
     if not heads.has_own_mark:
         return "This node signs no heads: its folder belongs to another witness key or ledger."
-    return f"This node signs no heads: the ledger has no witness {heads.name} with its key."
+    return f"This node signs no heads: the ledger has no witness {heads.witness.name} with its key."
 
 
 def _why_waiting(heads: Heads, consortium: Consortium) -> str:

@@ -14,11 +14,10 @@ from typing import Final
 
 from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.chain.store import ChainSnapshot, ChainStore
+from twinledger.storage.chain.store import ChainSnapshot
 from twinledger.storage.disk.failure import OutOfFiles
-from twinledger.storage.heads.book import HeadBook
+from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.log.records import Position
-from twinledger.storage.log.store import LogStore
 from twinledger.storage.snapshots.content import remembered, renewed_bytes, take_snapshot
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.storage.snapshots.format import Manifest, first_visible_index, raft_snapshot
@@ -30,21 +29,26 @@ PRUNED_AT_ONCE: Final = 512
 logger = logging.getLogger(__name__)
 
 
-@dataclass(slots=True, kw_only=True)
-class SnapshotTaker:
-    """Takes snapshots and prunes blocks. Runs on the event loop."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SnapshotThreads:
+    """The threads in which snapshots are written and blocks are pruned."""
 
-    chain: ChainStore
-    log: LogStore
-    book: HeadBook
-    folder: SnapshotFolder
-    chain_id: bytes
-    thread: Executor
+    snapshots: Executor
     """One thread that writes snapshots in order and reclaims space."""
     disk: Executor
     """The thread that writes the log."""
     execution: Executor
     """The thread that writes the chain."""
+
+
+@dataclass(slots=True, kw_only=True)
+class SnapshotTaker:
+    """Takes snapshots and prunes blocks. Runs on the event loop."""
+
+    stores: Stores
+    folder: SnapshotFolder
+    chain_id: bytes
+    threads: SnapshotThreads
     every: int
     """The least number of blocks between two snapshots; 0 disables them."""
     keep_blocks: int
@@ -72,7 +76,7 @@ class SnapshotTaker:
 
     async def look(self) -> None:
         """Takes a snapshot if one is due, offers the newest once certified, and prunes."""
-        applied = self.chain.applied_height or 0
+        applied = self.stores.chain.applied_height or 0
         if self._is_due(applied):
             await self._take()
         await self._offer(applied)
@@ -92,17 +96,21 @@ class SnapshotTaker:
         height = self.newest.height if self.newest else 0
         if applied - height < self.every:
             return False
-        return self.newest is None or self.log.bytes_after(height) >= renewed_bytes(self.newest)
+        return self.newest is None or self.stores.log.bytes_after(height) >= renewed_bytes(
+            self.newest
+        )
 
     async def _take(self) -> None:
         loop = asyncio.get_running_loop()
         try:
-            with self.chain.snapshot() as pinned:
-                taken = await loop.run_in_executor(self.thread, self._write_snapshot, pinned)
+            with self.stores.chain.snapshot() as pinned:
+                taken = await loop.run_in_executor(
+                    self.threads.snapshots, self._write_snapshot, pinned
+                )
         except LedgerError as error:
             if error.code is Code.DISK_LOW:
-                self._not_before = (self.chain.applied_height or 0) + self.every
-                await loop.run_in_executor(self.thread, self.folder.drop_unfinished)
+                self._not_before = (self.stores.chain.applied_height or 0) + self.every
+                await loop.run_in_executor(self.threads.snapshots, self.folder.drop_unfinished)
             elif error.code is not Code.OVERLOADED:  # too many open reads: retry later
                 raise
             logger.warning("no snapshot is taken", extra={"reason": str(error)})
@@ -115,7 +123,7 @@ class SnapshotTaker:
 
     def _write_snapshot(self, pinned: ChainSnapshot) -> SnapshotFiles:
         index = Index(pinned.applied_height or 0)
-        position = Position(index, self.log.term(index), self.log.hash(index))
+        position = Position(index, self.stores.log.term(index), self.stores.log.hash(index))
         return take_snapshot(self.folder, pinned, self.chain_id, position)
 
     async def _offer(self, applied: int) -> None:
@@ -124,13 +132,17 @@ class SnapshotTaker:
             return
         if self._certificates_of != self.newest.height:
             loop = asyncio.get_running_loop()
-            await loop.run_in_executor(self.thread, self._store_certificates, self.newest)
+            await loop.run_in_executor(
+                self.threads.snapshots, self._store_certificates, self.newest
+            )
             self._certificates_of = self.newest.height
-        self.log.compact(first_visible_index(self.newest, applied), raft_snapshot(self.newest))
+        self.stores.log.compact(
+            first_visible_index(self.newest, applied), raft_snapshot(self.newest)
+        )
 
     def _store_certificates(self, manifest: Manifest) -> None:
         last = manifest.height + 1
-        certificates = [raw for size, raw in self.book.changes() if size <= last]
+        certificates = [raw for size, raw in self.stores.heads.changes() if size <= last]
         try:
             write_certificates(self.folder.find(manifest.id).path, certificates)
         except LedgerError as error:  # its folder was deleted
@@ -138,28 +150,29 @@ class SnapshotTaker:
 
     async def _prune(self, applied: int) -> None:
         loop = asyncio.get_running_loop()
+        chain, log = self.stores.chain, self.stores.log
         if not self._remembered or applied - self._remembered[-1] >= PRUNED_AT_ONCE:
             # This reads a week of consortium changes, and each member may make hundreds.
             self._remembered = await loop.run_in_executor(
-                self.thread, remembered, self.chain, applied
+                self.threads.snapshots, remembered, chain, applied
             )
         oldest = min(
             applied + 1 - self.keep_blocks,
             self.certified() + 1,
             self._remembered.start,
-            self.log.first_index(),
+            log.first_index(),
         )
-        if oldest > self.chain.receipts_from:
-            step = min(oldest, self.chain.receipts_from + PRUNED_AT_ONCE)
-            await loop.run_in_executor(self.execution, self.chain.prune_receipts, step)
-        if oldest > self.log.oldest:
-            step = min(oldest, self.log.oldest + PRUNED_AT_ONCE)
-            await loop.run_in_executor(self.disk, self.log.prune, Index(step))
-        if self.log.oldest >= oldest and oldest - self._reclaimed >= PRUNED_AT_ONCE:
+        if oldest > chain.receipts_from:
+            step = min(oldest, chain.receipts_from + PRUNED_AT_ONCE)
+            await loop.run_in_executor(self.threads.execution, chain.prune_receipts, step)
+        if oldest > log.oldest:
+            step = min(oldest, log.oldest + PRUNED_AT_ONCE)
+            await loop.run_in_executor(self.threads.disk, log.prune, Index(step))
+        if log.oldest >= oldest and oldest - self._reclaimed >= PRUNED_AT_ONCE:
             self._reclaimed = oldest
-            await loop.run_in_executor(self.thread, self._reclaim)
+            await loop.run_in_executor(self.threads.snapshots, self._reclaim)
 
     def _reclaim(self) -> None:
         """Makes LevelDB free the space of deleted records, which it does only when compacting."""
-        self.log.reclaim()
-        self.chain.reclaim()
+        self.stores.log.reclaim()
+        self.stores.chain.reclaim()

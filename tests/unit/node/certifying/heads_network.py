@@ -11,7 +11,7 @@ from typing import Any
 
 from tests.unit.consortium.heads.world import Honest, header, key_of, name_of, witnesses
 from twinledger.consensus import NodeId
-from twinledger.node.certifying.heads import Heads
+from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
 
@@ -52,7 +52,7 @@ class Network:
 
     def _node(self, number: int, late_s: float, sign_again_s: float) -> Heads:
         unused: Any = None
-        kept: Any = SimpleNamespace(
+        book: Any = SimpleNamespace(
             note_newest=lambda _: None,
             note_seen=lambda _: None,
             note_evidence=lambda _key, _raw: None,
@@ -70,20 +70,15 @@ class Network:
                 if to != number
             },
         )
+        queries: Any = Alone()
         return Heads(
             keeper=self.honest[number].keeper,
-            book=kept,
-            mark=mark,
-            name=name_of(number),
-            signer=key_of(number),
-            log=log,
-            transport=transport,
-            leader=lambda: self.leader,
+            stores=SimpleNamespace(heads=book, log=log),  # type: ignore[arg-type]
+            witness=OwnWitness(name=name_of(number), signer=key_of(number), mark=mark),
+            threads=HeadThreads(signing=AtOnce(), checks=AtOnce()),
+            network=HeadNetwork(transport=transport, queries=queries, leader=lambda: self.leader),
             feed=SimpleNamespace(certify=lambda _: None),  # type: ignore[arg-type]
-            thread=AtOnce(),
-            checks=AtOnce(),
             sign_again_s=sign_again_s,
-            queries=Alone(),  # type: ignore[arg-type]
             set_number=0,
             diverged=unused,
             late_s=late_s,

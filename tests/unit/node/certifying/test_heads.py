@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from tests.unit.client.looped import looped
-from twinledger.node.certifying.heads import Heads
+from twinledger.node.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
 
 
 class Silent:
@@ -29,18 +29,16 @@ async def test_heads_are_signed_again_while_another_node_leaves_a_question_open(
     )
     heads = Heads(
         keeper=keeper,
-        book=unused,
-        mark=None,
-        name="me",
-        signer=unused,
-        log=unused,
-        transport=SimpleNamespace(peers={}),  # type: ignore[arg-type]
-        leader=lambda: None,
+        stores=unused,
+        witness=OwnWitness(name="me", signer=unused, mark=None),
+        threads=HeadThreads(signing=unused, checks=unused),
+        network=HeadNetwork(
+            transport=SimpleNamespace(peers={}),  # type: ignore[arg-type]
+            queries=Silent(),  # type: ignore[arg-type]
+            leader=lambda: None,
+        ),
         feed=unused,
-        thread=unused,
-        checks=unused,
         sign_again_s=0.001,
-        queries=Silent(),  # type: ignore[arg-type]
         set_number=0,
         diverged=unused,
     )
