@@ -59,7 +59,7 @@ async def story(layout: Layout) -> None:
             receipt = await censored.submit(op.create_twin(f"censored-{time.monotonic_ns()}"))
             assert receipt.outcome == "COMMITTED"
     assert await one_leader(layout) != CENSOR
-    assert "which it refuses with BAD_SIGNATURE and this node finds right" in log(
+    assert "which it refuses with BAD_SIGNATURE although it is valid here" in log(
         layout, "sensors-1"
     )
 

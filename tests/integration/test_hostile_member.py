@@ -46,7 +46,7 @@ DISK_MAX = 96 << 20
 
 def test_writes_go_on_whatever_one_member_does(tmp_path: Path) -> None:
     devnet = play(tmp_path, ATTACKS)
-    fault = f'"a peer sends what it should not", "peer": "{EVIL}"'
+    fault = f'"a peer violated the protocol", "peer": "{EVIL}"'
     assert all(fault in devnet.process(node).log.read_text() for node in devnet.layout.nodes)
 
 

@@ -31,7 +31,7 @@ def test_it_works_and_says_that_it_is_insecure(layout):
         assert any("Nothing is encrypted" in each for each in ledger.status().warnings)
     log = (layout.node_folder(layout.nodes[0]) / "node.log").read_text()
     messages = [json.loads(line)["message"] for line in log.splitlines()]
-    assert "nothing is encrypted, and nobody who connects is checked" in messages
+    assert "insecure transport: connections are neither encrypted nor authenticated" in messages
 
 
 def test_a_client_that_wants_tls_is_told_that_there_is_none(layout):

@@ -125,7 +125,7 @@ async def cut_off(membership: Membership, gone: NodeEntry) -> None:
 def _closed(log: Path, gone: NodeEntry) -> bool:
     lines = log.read_text().splitlines()
     return any(
-        "a peer stream is closed" in line and gone.name in line and "PEER_UNKNOWN" in line
+        "closed a peer stream" in line and gone.name in line and "PEER_UNKNOWN" in line
         for line in lines
     )
 

@@ -120,7 +120,7 @@ def test_when_all_certificates_are_over_everybody_still_gets_through_and_is_warn
     assert "certificate" not in warnings(node)
     open_before = Stream(node, node.held[NodeId(HONEST)], HONEST)
     let_count_until(node, 1)
-    assert f"The certificate of {node.node_id} does not count any more." in warnings(node)
+    assert f"The certificate of {node.node_id} has expired." in warnings(node)
     opened_after = Stream(node, node.held[NodeId(OTHER)], OTHER)
     let_count_until(node, machine_us() + 700 * 86_400_000_000)
     assert "certificate" not in warnings(node)

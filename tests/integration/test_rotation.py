@@ -211,7 +211,7 @@ async def renew(layout: Layout) -> None:
     done = await rotate(layout, node, "--renew", "--valid-days", "7")
     after = await certificates_of(layout, node)
     assert after[done["certificate"]] < before[done["certificate"]]
-    await until_its_log_says(layout, node, "counts for 7 more days")
+    await until_its_log_says(layout, node, "is valid for 7 more days")
 
 
 async def certificates_of(layout: Layout, node: NodeEntry) -> dict[str, int]:

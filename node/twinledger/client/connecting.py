@@ -232,7 +232,7 @@ class _Connector:
             await self._light.close()
         except LedgerError as error:
             # Raising here would replace the result of the caller's own work.
-            _logger.warning("the newest head was not kept: %s", error.message)
+            _logger.warning("cannot save the newest head: %s", error.message)
         finally:
             await self._session.nodes.close()
 
@@ -254,7 +254,7 @@ class _Connector:
                 await self._refresh_head()
             except LedgerError as error:
                 # No read is waiting for this error, and other nodes may have a valid head.
-                _logger.warning("a node's head is refused: %s", error.message)
+                _logger.warning("refused a node's head: %s", error.message)
 
     async def _update_trust(self, trust: TrustState) -> None:
         """Trusts the nodes that a certified head commits to, and no others."""

@@ -142,7 +142,7 @@ class Parts:
     def _leadership_changed(self) -> None:
         core = self.replica.core
         fields = {"term": core.term, "leader": core.leader, "role": str(core.role)}
-        logger.info("leadership", extra=fields)
+        logger.info("leadership changed", extra=fields)
         self.proposer.wake()
 
     def _read_answered(self, context: bytes, index: Index | None) -> None:

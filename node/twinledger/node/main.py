@@ -106,10 +106,10 @@ def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
     except (LedgerError, StorageFailure) as error:
         return _last_exit_of(error)
     except BaseExceptionGroup as group:
-        logger.exception("the node fails")
+        logger.exception("the node failed")
         return _last_exit_of(_first(group))
     except Exception as error:
-        logger.exception("the node fails")
+        logger.exception("the node failed")
         return _last_exit_of(error)
     return LastExit("STOPPED", "The node stopped when it was asked to.", "", 0, machine_us())
 

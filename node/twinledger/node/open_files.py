@@ -62,7 +62,7 @@ def shares_of(wanted: ConnectionsSection) -> ConnectionsSection:
         return wanted
     shares = {name: most * room // total for name, most in ports.items()}
     logger.warning(
-        "few files may be open: ports take fewer connections", extra={"limit": limit, **shares}
+        "the open-file limit is low: connection limits reduced", extra={"limit": limit, **shares}
     )
     return wanted.model_copy(update=shares)
 
@@ -81,6 +81,6 @@ def when_files_open(
         try:
             return action(*args, **kwargs)
         except OutOfFiles as failure:
-            logger.warning("no more files can be opened", extra={"reason": failure.sentence})
+            logger.warning("out of file descriptors: retrying", extra={"reason": failure.sentence})
             time.sleep(_PAUSE_S)
     return action(*args, **kwargs)

@@ -82,7 +82,9 @@ class RunningNode:
             raise
         logger.info("the node is up", extra={"height": parts.feed.height})
         if configuration.transport.insecure:
-            logger.warning("nothing is encrypted, and nobody who connects is checked")
+            logger.warning(
+                "insecure transport: connections are neither encrypted nor authenticated"
+            )
         return node
 
     async def run_until(self, stop: asyncio.Event) -> bool:
@@ -136,7 +138,7 @@ class RunningNode:
 
     async def _leave(self) -> None:
         """Stops accepting transactions and hands over leadership, so nobody waits for a timeout."""
-        logger.info("the node stops")
+        logger.info("the node is stopping")
         self.parts.stopping = True
         self.ports.leave()
         if self.parts.replica.leads:
@@ -153,7 +155,7 @@ class RunningNode:
                 try:
                     memory.save()
                 except OutOfFiles as failure:  # the next save catches up
-                    logger.warning("peers are not noted", extra={"reason": failure.sentence})
+                    logger.warning("cannot save peer state", extra={"reason": failure.sentence})
             # Nothing else wakes the proposer after a refused proposal or a lost forward.
             self.parts.proposer.wake()
             await asyncio.sleep(_HOUSEKEEPING_S)
@@ -173,9 +175,7 @@ class RunningNode:
             logger.warning("a key is unusable", extra={"reason": str(error)})
             return
         if available and self.parts.feed.certified_height >= self._keys_left.height:
-            logger.info(
-                "the node takes new keys into use", extra={"height": self.parts.feed.height}
-            )
+            logger.info("switching to new keys", extra={"height": self.parts.feed.height})
             self._keys_replaced.set()
 
     def _records_changed(self) -> None:

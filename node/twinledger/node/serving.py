@@ -190,7 +190,7 @@ class Ports:
             await served.update()
         except (LedgerError, OSError) as error:
             fields = {"port": served.port.name, "reason": str(error)}
-            logger.warning("a port keeps its previous credentials", extra=fields)
+            logger.warning("cannot update a port's credentials", extra=fields)
             self._credentials_changed.set()
             await asyncio.sleep(_TRY_AGAIN_S)
 

@@ -91,7 +91,7 @@ async def test_a_client_that_has_seen_a_head_is_not_led_back_or_astray(
         assert (await ledger.twins.get("tank-1")).height == SIZE - 1
         node.lie = lie
         assert (await ledger.twins.get("tank-1")).height == SIZE - 1
-    assert f"{node.address} refused what {honest.address} answers: {code}" in caplog.text
+    assert f"{node.address} refused a request that {honest.address} answered: {code}" in caplog.text
 
 
 @pytest.mark.parametrize(
@@ -276,7 +276,7 @@ async def test_a_head_that_cannot_be_kept_at_the_end_hides_nothing_that_was_done
     async with connect(profile=profile_of(tmp_path, serve())) as ledger:
         with refused(Code.CONFIG_INVALID, "No space left"):
             await ledger.twins.get("tank-1")
-    assert "the newest head was not kept" in caplog.text
+    assert "cannot save the newest head" in caplog.text
 
 
 def _disk_full(*_: object) -> None:

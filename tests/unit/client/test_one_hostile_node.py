@@ -121,7 +121,9 @@ async def test_a_node_that_contradicts_the_others_is_named(
     async with connected(liar, honest, identity=identity) as ledger:
         await ledger.twins.retire("pump-7")
     (warning,) = [each for each in caplog.records if each.levelno == logging.WARNING]
-    assert warning.getMessage().startswith(f"{liar.address} refused what {honest.address} answers")
+    assert warning.getMessage().startswith(
+        f"{liar.address} refused a request that {honest.address} answered"
+    )
     assert "BAD_SIGNATURE" in warning.getMessage()
 
 
@@ -485,4 +487,7 @@ async def test_of_two_nodes_that_refuse_for_different_reasons_both_are_named(
     async with connected(first, second, identity=identity) as ledger:
         with refused(Code.BAD_SIGNATURE):
             await ledger.twins.retire("pump-7")
-    assert f"{second.address} refused what {first.address} refuses with BAD_SIG" in caplog.text
+    assert (
+        f"{second.address} refused a request that {first.address} refused with BAD_SIG"
+        in caplog.text
+    )

@@ -156,7 +156,9 @@ async def test_a_client_that_begins_at_such_a_node_connects_through_another(
         assert await update(ledger)
     if refusal is CLOCK:
         (warning,) = [each for each in caplog.records if each.levelno == logging.WARNING]
-        assert warning.getMessage().startswith(f"{wrong.address} refused what {other.address}")
+        assert warning.getMessage().startswith(
+            f"{wrong.address} refused a request that {other.address}"
+        )
 
 
 @pytest.fixture

@@ -222,7 +222,7 @@ def test_whose_clock_is_wrong_is_said_as_far_as_a_node_can_tell():
     assert warning.startswith(
         "The clock of a is 61 s behind this node's time, which most clocks do"
     )
-    assert "Compare both with a clock outside" in warning
+    assert "Compare both with an external clock" in warning
     assert clock_warnings(World().add(99)[0].clock) == {}
 
 

@@ -40,7 +40,7 @@ async def ask_all(
             try:
                 height, answer = await read(node, deadline.remaining)
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
-                _logger.debug("%s gives no answer that counts: %s", node.endpoint, error)
+                _logger.debug("%s gave no valid answer: %s", node.endpoint, error)
                 continue
             name = node.endpoint.node_id or node.address
             return nodes.owner(node), ReportedAnswer(answer, height, (name,))

@@ -177,9 +177,9 @@ class Refusals:
         """Logs and demotes each node that refused what `by` answered or refused with `code`."""
         for node, refusal in self._refused.items():
             if refusal.code is not code and refusal.code not in NOT_STORED:
-                does = f"refuses with {code}" if code else "answers"
+                does = f"refused with {code}" if code else "answered"
                 _logger.warning(
-                    "%s refused what %s %s: %s", node.endpoint, by.endpoint, does, refusal
+                    "%s refused a request that %s %s: %s", node.endpoint, by.endpoint, does, refusal
                 )
                 self._nodes.demote(node)
         self._refused.clear()

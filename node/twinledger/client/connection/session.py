@@ -80,7 +80,7 @@ class SeenHeight:
             for name in sources:
                 del self._claimed[name]
             below = max(self._proven, *self._below.values(), *self._claimed.values())
-            text = "%s claimed height %d, but the ledger has only come to %d"
+            text = "%s claimed height %d, but the ledger has only reached %d"
             _logger.warning(text, " and ".join(sources) or "a node", self.height, below)
             self.height = below
             self._below.clear()

@@ -375,7 +375,9 @@ def _answer_stream(
 
 def _overloaded(name: str, failure: OutOfFiles) -> LedgerError:
     """Returns the error for a call that needed a file when no more could be opened."""
-    logger.warning("a call finds no file to open", extra={"call": name, "reason": str(failure)})
+    logger.warning(
+        "a call failed: out of file descriptors", extra={"call": name, "reason": str(failure)}
+    )
     return LedgerError(Code.OVERLOADED, "no more files can be opened", _RETRY_AFTER_US)
 
 

@@ -50,7 +50,9 @@ class DivergenceFinder:
             except LedgerError:
                 continue  # unreachable, behind, or not on the certified branch: try the next
             except Exception:  # whatever it sent, try the next peer
-                logger.exception("a peer causes a fault", extra={"peer": peer.node_id})
+                logger.exception(
+                    "unexpected error while talking to a peer", extra={"peer": peer.node_id}
+                )
         detail = f"at size {head.size}; no other node could prove where the chains differ"
         return LedgerError(Code.DIVERGED, detail)
 

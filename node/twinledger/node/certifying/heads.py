@@ -313,7 +313,7 @@ class Heads:
 
     def _report(self, findings: Findings) -> None:
         for name in findings.suspects:
-            logger.warning("a witness signs another history", extra={"witness": name})
+            logger.warning("a witness signed a different history", extra={"witness": name})
         certificate = findings.certificate
         if certificate is None:
             return

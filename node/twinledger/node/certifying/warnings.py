@@ -18,7 +18,7 @@ def warnings(heads: Heads, consortium: Consortium) -> Iterator[str]:
         yield _why_silent(heads, consortium)
     yield from _liars(heads, consortium)
     for name in heads.keeper.suspicions.suspect_names:
-        yield f"The witness {name} signed another history than this node's: one was misled."
+        yield f"The witness {name} signed a history that differs from this node's: one was misled."
     if heads.certification_waits:
         yield _why_waiting(heads, consortium)
 

@@ -475,7 +475,7 @@ class ConnectionWatch:
             else:
                 self._flooders.setdefault(each.address, each.host)
         self._flooders = {each: self._flooders[each] for each in self._barring.lately(now_s)}
-        self._report("a port is flooded: whoever does it is hung up on", list(flooding))
+        self._report("a port is flooded: disconnected the flooder", list(flooding))
 
     def _left_of_barred(self, connections: Iterable[Connection]) -> set[Connection]:
         """Returns the unauthenticated connections that barred addresses still have."""
@@ -509,12 +509,12 @@ class ConnectionWatch:
         self._open[port.name] = len(of_port)
         ended = surplus(of_port, self._known, port)
         if ended:
-            self._report("a port is nearly full: strangers are hung up on", ended)
+            self._report("a port is nearly full: disconnected unauthenticated callers", ended)
         return ended
 
     def _note_blind(self, error: OSError) -> None:
         if not self._blind:
-            logger.warning("connections cannot be looked at", extra={"reason": str(error)})
+            logger.warning("cannot list open connections", extra={"reason": str(error)})
         self._blind = True
 
     def _report(self, reason: str, ended: Sequence[Connection]) -> None:

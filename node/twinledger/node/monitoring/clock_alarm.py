@@ -51,7 +51,7 @@ class ClockAlarm:
         lag_s = (now_us - block_time_us) / 1e6
         self._sentence = (
             f"{leadership[1]} leads and dates its blocks {lag_s:.0f} s back by this node's time:"
-            " nothing expires in time. If it lasts, call for another leader:"
+            " nothing expires in time. If this persists, call for another leader:"
             " node transfer-leadership --call."
         )
         return new

@@ -35,8 +35,8 @@ def block_time_warnings(clock: Clock, block_time_us: int, lead_us: int) -> list[
         return []
     return [
         (
-            f"Block time is {ahead_us / 1e6:.0f} s ahead of {clock.source()}. It stands still "
-            "until clocks reach it, and what is valid until an earlier time is over: see "
+            f"Block time is {ahead_us / 1e6:.0f} s ahead of {clock.source()}. It will not advance "
+            "until clocks reach it, and everything with an earlier expiry has expired: see "
             "docs/operations/time.md."
         )
     ]
@@ -45,7 +45,7 @@ def block_time_warnings(clock: Clock, block_time_us: int, lead_us: int) -> list[
 def _sentence(node: NodeId | None, ahead_us: int, clock: Clock) -> str:
     whose = "This machine's clock" if node is None else f"The clock of {node}"
     by = f"{abs(ahead_us) / 1e6:.0f} s {'ahead of' if ahead_us > 0 else 'behind'}"
-    advice = "Set it" if clock.is_confirmed() else "Compare both with a clock outside"
+    advice = "Set it" if clock.is_confirmed() else "Compare both with an external clock"
     return f"{whose} is {by} {clock.source()}. {advice}: see docs/operations/time.md."
 
 

@@ -32,7 +32,7 @@ class DiskWatch:
         if low != self.low:
             self.low = low
             logger.warning(
-                "the disk is nearly full" if low else "the disk has room again",
+                "the disk is nearly full" if low else "the disk has free space again",
                 extra={"free_bytes": self.free},
             )
         if low and self.replica.leads:

@@ -64,14 +64,14 @@ class Duties:
     def drain(self) -> None:
         """Stops accepting writes."""
         if not self.draining:
-            logger.info("the node drains")
+            logger.info("the node is draining")
         self.draining = True
         self.look()
 
     def undo(self) -> None:
         """Accepts writes again."""
         if self.draining:
-            logger.info("the node takes writes again")
+            logger.info("the node accepts writes again")
         self.draining = False
 
     def look(self) -> None:
@@ -80,7 +80,10 @@ class Duties:
             self.replica.transfer_leadership()
         elif (successor := self.replica.successor_in_time()) and not self.replica.core.transferee:
             fields = {"successor": successor}
-            logger.info("too few nodes would take a block by this node's clock", extra=fields)
+            logger.info(
+                "transferring leadership: too few nodes would accept this node's block time",
+                extra=fields,
+            )
             self.replica.transfer_to(successor)
 
     def refusal(self) -> LedgerError | None:
@@ -107,7 +110,7 @@ class Duties:
         if not self.replica.core.configuration.is_voter(self.node_id):
             return []
         lacking = lacking_majority(self.replica)
-        return [f"Without it {lacking} to order: writes would stop."] if lacking else []
+        return [f"Without it {lacking}: writes would stop."] if lacking else []
 
 
 def lacking_majority(replica: Replica, *own: NodeId) -> str:
@@ -117,9 +120,9 @@ def lacking_majority(replica: Replica, *own: NodeId) -> str:
     for voters in filter(None, (configuration.voters, configuration.outgoing)):
         count, needed = sum(node in answering for node in voters), majority(len(voters))
         if count < needed:
-            return f"{count} of {len(voters)} voters answer, and it takes {needed}"
+            return f"{count} of {len(voters)} voters answer, and a majority is {needed}"
     return ""
 
 
 def _describe_leader(leader: NodeId | None) -> str:
-    return f"{leader} leads" if leader else "nobody is known to lead"
+    return f"{leader} leads" if leader else "no leader is known"

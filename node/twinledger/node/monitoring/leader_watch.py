@@ -115,11 +115,16 @@ class LeaderWatch:
         withheld = self._withheld()
         if withheld and self._withheld_from != self.replica.leadership:
             self._withheld_from = self.replica.leadership
-            logger.warning("blocks are withheld", extra={"reason": withheld})
+            logger.warning("holding back blocks dated in the future", extra={"reason": withheld})
         if new and self.alarm.standing is not None and not withheld:
-            logger.warning("an alarm", extra={"reason": self.alarm.standing.sentence})
+            logger.warning(
+                "the leader has not ordered an overdue transaction",
+                extra={"reason": self.alarm.standing.sentence},
+            )
         if self.alarm.shared and not previous:
-            logger.warning("nothing is ordered", extra={"reason": self.alarm.shared})
+            logger.warning(
+                "no leader orders a pending transaction", extra={"reason": self.alarm.shared}
+            )
         self._note_claims(now_s)
         if (new or now_s - self._called_s >= REPEAT_S) and self._is_calling(now_s):
             self._called_s = now_s
@@ -134,12 +139,14 @@ class LeaderWatch:
         if core.term > self._term and core.candidate is not None:
             self._term = core.term
             if self.terms.note(now_s, core.candidate):
-                logger.warning("a node begins term after term", extra={"peer": core.candidate})
+                logger.warning("a node keeps starting new terms", extra={"peer": core.candidate})
         for node, count in core.unproven.items():
             new = count - self._claims_counted.get(node, 0)
             self._claims_counted[node] = count
             if new and self.claims.note(now_s, node, new):
-                logger.warning("a node claims what no quorum signed", extra={"peer": node})
+                logger.warning(
+                    "a node makes claims without a quorum's signatures", extra={"peer": node}
+                )
 
     def executed(self, execution: Execution) -> None:
         """Compares the time of an executed block of the leader's term with its arrival time.
@@ -153,13 +160,16 @@ class LeaderWatch:
         if header.term == leadership[0]:
             max_lag_us = self.replica.limits().max_clock_lead_us
             if self.clock.look(came_us, leadership, header.time_us, max_lag_us):
-                logger.warning("an alarm", extra={"reason": self.clock.against(leadership)})
+                logger.warning(
+                    "the leader backdates its blocks",
+                    extra={"reason": self.clock.against(leadership)},
+                )
 
     def call(self) -> None:
         """Calls against the current leader for a while, on the operator's request."""
         leadership = self._leader_elsewhere()
         if leadership is not None:
-            logger.info("the operator calls for another leader", extra={"leader": leadership[1]})
+            logger.info("the operator called for another leader", extra={"leader": leadership[1]})
             self._operator_call = leadership, self.now_s() + _OPERATORS_CALL_S
             self.look()
 
@@ -175,7 +185,7 @@ class LeaderWatch:
             return
         if leadership and caller not in self.calls.against(against, now_s):
             logger.warning(
-                "a node calls for another leader", extra={"caller": caller, "leader": against[1]}
+                "a node called for another leader", extra={"caller": caller, "leader": against[1]}
             )
         self.calls.note(caller, against, now_s)
         self._act()
@@ -196,24 +206,26 @@ class LeaderWatch:
         warnings += filter(None, [self.alarm.shared, self.clock.against(leadership)])
         warnings += [
             f"{node} began {times} terms within 5 minutes: it cannot hear the leaders, or disturbs"
-            " them. If writes suffer, see docs/operations/hostile-member.md."
+            " them. If writes are affected, see docs/operations/hostile-member.md."
             for node, times in self.terms.standing(self.now_s()).items()
         ]
         warnings += [
-            f"{node} claims terms, votes or the lead again and again without the signatures of a"
-            " quorum. It is not believed."
+            f"{node} repeatedly claims terms, votes or leadership without the signatures of a"
+            " quorum. Its claims are ignored."
             for node in self.claims.standing(self.now_s())
         ]
         warnings += [
-            f"{node} voted for two leaders in one term: it lies, or its disk forgot a vote."
+            f"{node} voted for two leaders in one term: it lies, or its disk lost a vote."
             for node in sorted(self.replica.core.double_voters)
         ]
         if callers and leadership:
-            warnings.append(f"Call for another leader than {leadership[1]}: {', '.join(callers)}.")
+            warnings.append(
+                f"Nodes calling to replace leader {leadership[1]}: {', '.join(callers)}."
+            )
         for node, ticks in self.replica.bans.banned.items():
             left_s = ticks * self.replica.tick_s
             warnings.append(
-                f"A majority called for another leader than {node}: while others lead, this node"
+                f"A majority called to replace leader {node}: while others lead, this node"
                 f" does not let it lead for another {left_s:.0f} s."
             )
         return warnings
@@ -225,7 +237,7 @@ class LeaderWatch:
             return ""
         _, leader = withheld.leadership
         by = f"{withheld.ahead_us / 1e6:.0f} s ahead of {self.replica.clock.source()}"
-        return f"{leader} leads and dates its blocks {by}: this node takes none before its time."
+        return f"{leader} leads and dates its blocks {by}: this node holds them back until then."
 
     def _echo_calls(self, now_s: float) -> None:
         """Echoes each call to its sender while this node has no leader.
@@ -247,10 +259,13 @@ class LeaderWatch:
         if leadership is None or not enough(core.configuration, callers):
             return
         if self.replica.leads and core.transferee is None:
-            logger.warning("others call for another leader", extra={"callers": sorted(callers)})
+            logger.warning(
+                "transferring leadership: a majority called for another leader",
+                extra={"callers": sorted(callers)},
+            )
             self.replica.transfer_leadership()
         elif self.node_id in callers:
-            logger.warning("the leader is followed no more", extra={"callers": sorted(callers)})
+            logger.warning("stopped following the leader", extra={"callers": sorted(callers)})
             _, leader = leadership
             self.alarm.begin_anew(leader)
             self.replica.ban(NodeId(leader))
@@ -291,4 +306,4 @@ async def _forward(peer: Peer, pending: Pending) -> None:
         await peer.forward([pending.raw])
     except LedgerError as error:
         fields = {"peer": peer.node_id, "reason": error.detail}
-        logger.warning("could not show a transaction", extra=fields)
+        logger.warning("cannot forward an overdue transaction to a peer", extra=fields)

@@ -50,12 +50,12 @@ class Alarm:
         _, leader = self.leadership
         by, code = self.pending.refusal or ("", "")
         refuses = (
-            f", which it refuses with {code} and this node finds right" if by == leader else ""
+            f", which it refuses with {code} although it is valid here" if by == leader else ""
         )
         return (
-            f"{leader} leads and has not ordered a transaction that waited for it for {self.wait}"
-            f" ({_short(self.pending)}){refuses}. If it lasts, call for another leader:"
-            " node transfer-leadership --call."
+            f"{leader} leads and has not ordered a transaction that has been pending for"
+            f" {self.wait} ({_short(self.pending)}){refuses}. If this persists, call for another"
+            " leader: node transfer-leadership --call."
         )
 
 
@@ -148,7 +148,9 @@ class OrderAlarm:
 
 def _shared(pending: Pending, waits: dict[str, Wait]) -> str:
     leaders = ", ".join(f"{leader} ({wait})" for leader, wait in sorted(waits.items()))
-    return f"No leader has ordered a transaction that waits here ({_short(pending)}): {leaders}."
+    return (
+        f"No leader has ordered a transaction that is pending here ({_short(pending)}): {leaders}."
+    )
 
 
 def _short(pending: Pending) -> str:

@@ -96,7 +96,7 @@ class ShuttingOut:
         try:
             self.records.shut(read(self.folder))
         except StorageFailure as failure:
-            logger.warning("who is shut out is not read", extra={"reason": failure.sentence})
+            logger.warning("cannot read the shut-out list", extra={"reason": failure.sentence})
 
     def warnings(self) -> list[str]:
         """Returns warnings for the operator, a sentence each."""
@@ -104,10 +104,10 @@ class ShuttingOut:
         lacking = lacking_majority(self.replica, self.records.own_id)
         if self.members and lacking:
             members = ", ".join(self.members)
-            warnings.append(f"Without {members} this node can order nothing: {lacking}.")
+            warnings.append(f"Without {members} this node cannot order transactions: {lacking}.")
         known = self._known()
         warnings += [
-            f"To be shut out, but no member of this consortium: {name[:64]}."
+            f"On the shut-out list, but not a member of this consortium: {name[:64]}."
             for name in sorted(self.records.to_shut_out)
             if name not in known and not is_removed(self.chain, MemberName(name))
         ]

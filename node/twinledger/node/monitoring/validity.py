@@ -33,7 +33,7 @@ def warning(record: Node, now_us: int) -> str:
         return ""
     left = days_left(record, now_us)
     more = f"{left} more day{'s' if left > 1 else ''}"
-    when = f"counts for {more}" if left > 0 else "does not count any more"
+    when = f"is valid for {more}" if left > 0 else "has expired"
     renew = "Renew it: twinledger node rotate-key"
     return f"The certificate of {record.node_id} {when}. {renew}."
 

@@ -77,7 +77,7 @@ def _log_faults(execution: Execution) -> None:
         return
     first, height = execution.faults[0], execution.header.height
     logger.error(
-        "a block holds what this program did not foresee: it was refused, please report it",
+        "unexpected error in a block: the input was refused, please report this bug",
         extra={
             "height": height,
             "transaction": first.transaction_id.hex(),

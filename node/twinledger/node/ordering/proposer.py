@@ -243,7 +243,7 @@ class Proposer:
         if refused and self._logged != self.pool.leadership:
             self._logged = self.pool.leadership
             logger.warning(
-                "the leader refuses what this node finds right",
+                "the leader refused transactions that are valid here",
                 extra={"leader": leader, "refused": refused[0], "count": len(refused)},
             )
 

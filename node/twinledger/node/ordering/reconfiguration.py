@@ -61,7 +61,7 @@ class ConfigurationCheck:
             opened = own.attempt(open_epoch, Overlay(own), target, parent, self.chain_id)
         if isinstance(opened, LedgerError):
             reason = {"reason": str(opened)}
-            logger.warning("a recovery is refused", extra=reason, exc_info=opened.__cause__)
+            logger.warning("refused a recovery", extra=reason, exc_info=opened.__cause__)
             return Verdict.REFUSE
         return Verdict.ACCEPT
 
@@ -145,7 +145,9 @@ class Reconfigurer:
             return
         core.propose_configuration(due.voters, due.learners, Index(height))
         self._logged_reason, self._waited = "", 0
-        logger.info("nodes that order change", extra={"voters": due.voters, "warrant": height})
+        logger.info(
+            "proposed a configuration change", extra={"voters": due.voters, "warrant": height}
+        )
         self.replica.advance()
 
     def _may_need(self, leaving: Collection[NodeId], height: int) -> bool:
@@ -157,4 +159,4 @@ class Reconfigurer:
         """Logs why a step is delayed, once per reason."""
         if reason != self._logged_reason:
             self._logged_reason = reason
-            logger.info("nodes that order change later", extra={"reason": reason})
+            logger.info("configuration change postponed", extra={"reason": reason})

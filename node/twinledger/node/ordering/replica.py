@@ -218,7 +218,7 @@ class Replica:
         try:
             self.transfer_to(furthest)
         except ConsensusError as error:
-            logger.warning("leadership stays here", extra={"reason": str(error)})
+            logger.warning("cannot transfer leadership", extra={"reason": str(error)})
 
     async def hand_over(self) -> None:
         """Hands over leadership, and waits until that has succeeded or failed."""

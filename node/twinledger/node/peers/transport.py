@@ -235,7 +235,7 @@ class Peer:
         if now_s - self._fault_logged_s > _LOG_FAULTS_EVERY_S:
             self._fault_logged_s = now_s
             fields = {"peer": self.node_id, "times": self.faults, "last": self._last_fault}
-            logger.warning("a peer sends what it should not", extra=fields)
+            logger.warning("a peer violated the protocol", extra=fields)
 
     @property
     def warnings(self) -> list[str]:
@@ -243,7 +243,7 @@ class Peer:
         warnings = [self.trouble] if self.trouble else []
         if self.faults:
             times = "once" if self.faults == 1 else f"{self.faults} times"
-            warnings.append(f"{self.node_id} sent {times} what it should not: {self._last_fault}")
+            warnings.append(f"{self.node_id} violated the protocol {times}: {self._last_fault}")
         return warnings
 
     async def run(self) -> None:
@@ -274,10 +274,15 @@ class Peer:
         except StorageFailure as failure:
             if not isinstance(failure, OutOfFiles):
                 raise
-            logger.warning("a peer waits", extra={"peer": self.node_id, "reason": str(failure)})
+            logger.warning(
+                "cannot dial a peer: out of file descriptors",
+                extra={"peer": self.node_id, "reason": str(failure)},
+            )
             return False
         except Exception as error:
-            logger.exception("a peer causes a fault", extra={"peer": self.node_id})
+            logger.exception(
+                "unexpected error while talking to a peer", extra={"peer": self.node_id}
+            )
             self.trouble = f"{self.node_id}: {type(error).__name__}: {error}"
             return False
 
@@ -315,7 +320,7 @@ class Peer:
         except (grpc.aio.AioRpcError, LedgerError) as error:
             self._failed(error)
         except TimeoutError:
-            logger.info("peer is dialled anew", extra={"peer": self.node_id})
+            logger.info("reconnecting to peer", extra={"peer": self.node_id})
             return True
         finally:
             self._until_redialled = None
@@ -387,7 +392,7 @@ class Peer:
                 self.trouble = ""
             elif not self._logged_unreachable:
                 fields = {"peer": self.node_id, "reason": str(reason)[:_TROUBLE_LENGTH]}
-                logger.info("peer is not reached", extra=fields)
+                logger.info("peer is unreachable", extra=fields)
             self._logged_unreachable = True
             if self._diagnosis is None or self._diagnosis.done():
                 # In parallel with the retries: the diagnosis takes seconds if nothing answers.

@@ -171,7 +171,7 @@ class OperatorService:
         warnings = [refusal.message for refusal in refusals if refusal]
         if self.replica.core.leader is None:
             warnings.append(
-                "No leader is known: nothing is ordered until a majority of nodes talk."
+                "No leader is known: nothing is ordered until a majority of nodes are connected."
             )
         warnings += self.monitors.leader.warnings()
         warnings += clock_warnings(clock).values()

@@ -339,7 +339,7 @@ class PeerService:
                     self.resources.records.check(stream.sender, stream.certificate)
                 except LedgerError as error:
                     logger.warning(
-                        "a peer stream is closed",
+                        "closed a peer stream",
                         extra={"peer": stream.sender, "reason": str(error)},
                     )
                     stream.close(error)
@@ -427,7 +427,7 @@ class PeerService:
     async def _take(self, sender: NodeId, message: Message) -> None:
         if message.sender != sender or message.recipient != self.resources.folder.node_id:
             logger.error(
-                "a peer stream lies about its sender",
+                "a peer message has the wrong sender or recipient",
                 extra={"stream_of": sender, "claimed": message.sender},
             )
             raise LedgerError(Code.PEER_MISMATCH, f"a stream of {sender} says {message.sender}")

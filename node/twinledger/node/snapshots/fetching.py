@@ -108,14 +108,16 @@ class SnapshotFetcher:
         except StorageFailure:
             raise
         except Exception as error:
-            logger.exception("a snapshot causes a fault", extra={"peer": offer.sender})
+            logger.exception(
+                "unexpected error while fetching a snapshot", extra={"peer": offer.sender}
+            )
             return await self._fail(offer, snapshot_invalid(f"{type(error).__name__}: {error}"))
         return 0.0
 
     async def _fail(self, offer: SnapshotToInstall, error: LedgerError) -> float:
         """Abandons an offer; returns the seconds to pause."""
         fields = {"peer": offer.sender, "height": offer.snapshot.index, "reason": str(error)}
-        logger.warning("the snapshot is not there yet", extra=fields)
+        logger.warning("cannot fetch the snapshot", extra=fields)
         if error.code not in _RESUMABLE:
             await asyncio.to_thread(self.folder.snapshots.drop_incoming)
         # The current leader will offer again. It may be another node, with an older snapshot.
@@ -191,7 +193,7 @@ class SnapshotFetcher:
         if not self.replica.halt_for(offer):
             return
         await loop.run_in_executor(self.disk, commit_switch, path, files)
-        logger.info("a snapshot takes the place of the log", extra={"height": offer.snapshot.index})
+        logger.info("replacing the log with a snapshot", extra={"height": offer.snapshot.index})
         self.switched.set()
 
 

@@ -71,7 +71,7 @@ class SnapshotTaker:
             try:
                 await self.look()
             except OutOfFiles as failure:  # nothing depends on this snapshot: retry later
-                logger.warning("no snapshot is taken", extra={"reason": failure.sentence})
+                logger.warning("cannot take a snapshot", extra={"reason": failure.sentence})
             await asyncio.sleep(0.2)
 
     async def look(self) -> None:
@@ -113,11 +113,11 @@ class SnapshotTaker:
                 await loop.run_in_executor(self.threads.snapshots, self.folder.drop_unfinished)
             elif error.code is not Code.OVERLOADED:  # too many open reads: retry later
                 raise
-            logger.warning("no snapshot is taken", extra={"reason": str(error)})
+            logger.warning("cannot take a snapshot", extra={"reason": str(error)})
             return
         self.newest, self._certificates_of = taken.manifest, -1
         logger.info(
-            "a snapshot is taken",
+            "took a snapshot",
             extra={"height": taken.manifest.height, "chunks": len(taken.manifest.chunks)},
         )
 
@@ -146,7 +146,7 @@ class SnapshotTaker:
         try:
             write_certificates(self.folder.find(manifest.id).path, certificates)
         except LedgerError as error:  # its folder was deleted
-            logger.warning("a snapshot gets no certificates", extra={"reason": str(error)})
+            logger.warning("cannot store a snapshot's certificates", extra={"reason": str(error)})
 
     async def _prune(self, applied: int) -> None:
         loop = asyncio.get_running_loop()

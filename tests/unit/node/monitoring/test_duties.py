@@ -125,6 +125,6 @@ def test_a_node_without_which_nothing_is_ordered_is_not_safe_to_stop() -> None:
         node.take_block(b"one")
         duties.drain()
         (reason,) = duties.waits_for()
-        assert reason.startswith("Without it 1 of 2 voters answer, and it takes 2")
+        assert reason.startswith("Without it 1 of 2 voters answer, and a majority is 2")
 
     run_story(story)

@@ -77,7 +77,7 @@ def test_an_alarm_says_how_often_the_leader_led():
     alarm = OrderAlarm(WITHIN_S)
     turns(alarm, *["liar", "other"] * 3, "liar")
     assert alarm.standing is not None
-    assert "waited for it for 12 s in 4 terms" in alarm.standing.sentence
+    assert "has been pending for 12 s in 4 terms" in alarm.standing.sentence
 
 
 def test_a_row_of_leaders_that_order_nothing_is_listed_though_none_had_all_its_time():
@@ -104,7 +104,7 @@ def test_an_alarm_says_what_the_leader_refused():
     alarm.look(0, LED, refused)
     alarm.look(10, LED, refused)
     assert alarm.standing is not None
-    assert "refuses with BAD_SIGNATURE and this node finds right" in alarm.standing.sentence
+    assert "refuses with BAD_SIGNATURE although it is valid here" in alarm.standing.sentence
 
 
 def test_a_node_that_is_behind_accuses_nobody_before_it_knows_what_was_ordered():
@@ -186,7 +186,9 @@ def test_who_is_alarmed_alone_goes_on_following() -> None:
         now[0] = 11
         assert watching.look() is not None
         assert node.core.leader == BEFORE
-        assert [warning for warning in watching.warnings() if "Call for another" in warning]
+        assert [
+            warning for warning in watching.warnings() if "calling to replace leader" in warning
+        ]
         assert node.replica.transport.peers[BEFORE]._leadership_call is not None
 
     run_story(story)
@@ -227,7 +229,7 @@ def test_who_withholds_the_leaders_blocks_says_so_and_not_that_it_orders_nothing
         assert [warning[: len(expected_warning)] for warning in watching.warnings()[:-1]] == [
             expected_warning
         ]
-        assert caplog.messages == ["blocks are withheld"]
+        assert caplog.messages == ["holding back blocks dated in the future"]
         node.follow(term=2)
         assert expected_warning not in watching.warnings()[0]
 
@@ -320,7 +322,7 @@ def test_a_node_that_calls_against_one_leader_after_another_is_logged_once(
         for _ in range(100):
             watching.received(ME, LeadershipCall(term=1, leader_id=BEFORE))
             watching.received(ME, LeadershipCall(term=2, leader_id=BEFORE))
-        assert caplog.messages.count("a node calls for another leader") == 1
+        assert caplog.messages.count("a node called for another leader") == 1
 
     run_story(story)
 
@@ -359,7 +361,9 @@ def test_who_claims_to_lead_without_votes_is_named_by_status():
         for _ in range(60):
             node.replica.step(Heartbeat(BEFORE, ME, Term(9), Index(0), 1))
         watching.look()
-        assert any("before claims terms, votes or the" in each for each in watching.warnings())
+        assert any(
+            "before repeatedly claims terms, votes or" in each for each in watching.warnings()
+        )
         now[0] += 61
         assert not watching.warnings()
 

@@ -60,7 +60,10 @@ async def test_whoever_leaves_too_few_to_order_is_warned(tmp_path: Path) -> None
     shutting_out = running(tmp_path)
     await shutting_out.shut_out(THEIRS)
     assert shutting_out.warnings() == [
-        "Without theirs this node can order nothing: 1 of 2 voters answer, and it takes 2.",
+        (
+            "Without theirs this node cannot order transactions: 1 of 2 voters answer,"
+            " and a majority is 2."
+        ),
     ]
 
 
@@ -87,7 +90,10 @@ async def test_a_running_node_follows_its_file(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("name", "warnings"),
-    [("their", ["To be shut out, but no member of this consortium: their."]), ("gone", [])],
+    [
+        ("their", ["On the shut-out list, but not a member of this consortium: their."]),
+        ("gone", []),
+    ],
 )
 @looped
 async def test_a_name_that_is_no_members_is_warned_of_unless_the_ledger_removed_it(

@@ -21,11 +21,11 @@ def record(*ends_us: int) -> Node:
     ("days_before", "expected"),
     [
         (31, ""),
-        (30, "counts for 30 more days"),
-        (8, "counts for 8 more days"),
-        (1, "counts for 1 more day"),
-        (0, "does not count any more"),
-        (-9, "does not count any more"),
+        (30, "is valid for 30 more days"),
+        (8, "is valid for 8 more days"),
+        (1, "is valid for 1 more day"),
+        (0, "has expired"),
+        (-9, "has expired"),
     ],
 )
 def test_a_certificate_is_warned_about_from_thirty_days_on(days_before, expected):

@@ -124,7 +124,7 @@ async def test_the_log_says_once_that_a_peer_is_not_reached(caplog: pytest.LogCa
     )
     async with running(made):
         await within(thrice.wait())
-    (logged,) = [each for each in caplog.records if each.getMessage() == "peer is not reached"]
+    (logged,) = [each for each in caplog.records if each.getMessage() == "peer is unreachable"]
     assert "failed to connect" in vars(logged)["reason"]
 
 
