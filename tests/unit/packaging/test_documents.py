@@ -55,6 +55,11 @@ def test_every_source_file_that_a_page_names_exists(page: Path) -> None:
     assert [path for path in paths if not any((root / path).exists() for root in SOURCES)] == []
 
 
+def test_every_test_that_the_page_of_faults_cites_exists() -> None:
+    cited = re.findall(r"`(test_\w+)`", (ROOT / "docs/architecture/faults.md").read_text())
+    assert set(cited) - {file.stem for file in (ROOT / "tests").rglob("test_*.py")} == set()
+
+
 @pytest.mark.parametrize("name", ["README.md", "extending.md"])
 def test_every_class_and_method_that_the_architecture_names_exists(name: str) -> None:
     files = [file for root in SOURCES[1:] for file in root.rglob("*.py*") if file.suffix != ".pyc"]

@@ -1,4 +1,4 @@
-"""What a node watches while it runs, and the controls that its operator has.
+"""Monitors of a running node, and the controls that its operator has.
 
 Nothing here changes agreed state. It logs warnings, refuses new writes, or moves leadership.
 
