@@ -118,7 +118,7 @@ OPERATIONS = {
 
 
 @pytest.mark.parametrize("code", OPERATIONS)
-def test_a_bad_operation_earns_its_own_code_and_changes_nothing(node, code):
+def test_a_bad_operation_gets_its_own_code_and_changes_nothing(node, code):
     before = twin(node)
     assert node.outcome(node.transaction(OPERATIONS[code])) == code
     assert twin(node) == before
@@ -198,7 +198,7 @@ def peer(tmp_path_factory) -> Iterator[SingleNode]:
 
 
 @pytest.mark.parametrize("method", PEER_METHODS)
-def test_garbage_bytes_at_every_call_of_a_peer_are_malformed(peer, method):
+def test_garbage_bytes_at_every_peer_rpc_are_malformed(peer, method):
     service = SERVICES[peer_service_pb2]
     assert call_with(peer, service, method, b"\xff\xff\xff garbage") == "MALFORMED"
 
@@ -231,7 +231,7 @@ def test_an_error_says_what_to_do_next(node):
     assert info.metadata["next_step"].endswith(".")
 
 
-def test_reading_what_is_not_there_says_so(node):
+def test_reading_a_missing_item_reports_not_found(node):
     twins = TwinServiceStub(node.channel)
     with pytest.raises(grpc.RpcError) as refused:
         twins.GetTwin(twin_service_pb2.GetTwinRequest(twin_id="nobody"))
@@ -283,7 +283,7 @@ def client_intake(*, requests: int, calls: int) -> Intake:
     )
 
 
-def test_a_stream_too_many_is_told_when_to_come_back(tmp_path, monkeypatch):
+def test_a_stream_over_the_limit_is_refused_with_a_retry_delay(tmp_path, monkeypatch):
     intake = client_intake(requests=8, calls=3)
     monkeypatch.setattr("twinledger.node.serving._client_intake", lambda _: intake)
     with SingleNode(tmp_path) as node:
@@ -303,7 +303,9 @@ def test_a_stream_too_many_is_told_when_to_come_back(tmp_path, monkeypatch):
             stream.cancel()
 
 
-def test_who_keeps_many_requests_open_is_told_so_and_others_are_served(tmp_path, monkeypatch):
+def test_a_client_with_too_many_open_requests_is_refused_and_others_are_served(
+    tmp_path, monkeypatch
+):
     intake = client_intake(requests=2, calls=100)
     monkeypatch.setattr("twinledger.node.serving._client_intake", lambda _: intake)
     with SingleNode(tmp_path) as node:

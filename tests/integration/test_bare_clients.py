@@ -124,7 +124,7 @@ def test_a_client_in_another_language_creates_and_reads_a_twin(
     assert result["properties"] == [["flow", 12.5]]
 
 
-def test_a_strangers_bytes_sent_twice_have_one_effect(consortium: Consortium) -> None:
+def test_bytes_from_a_third_party_client_sent_twice_have_one_effect(consortium: Consortium) -> None:
     body = bare_client.create_body(consortium.chain_id, ADMIN, consortium.seed, "twice")
     signed = bare_client.sign(body, [consortium.seed])
     first = bare_client.submit(consortium.nodes[0], consortium.caller, signed)

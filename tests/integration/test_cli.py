@@ -139,7 +139,7 @@ def test_a_file_of_operations_is_submitted_and_found_in_blocks(run: Run, tmp_pat
     assert block["transactions"][receipt["index"]]["transaction_id"] == receipt["transaction_id"]
 
 
-def test_a_watch_tells_every_update_from_a_cursor_on(run: Run) -> None:
+def test_a_watch_reports_every_update_from_a_cursor_on(run: Run) -> None:
     created = json_of(run, "twin", "create", "watched-1")
     for flow in (1.0, 2.0, 3.0):
         json_of(run, "twin", "set", "watched-1", f"flow={flow}")

@@ -63,7 +63,9 @@ def strangers(dial: Callable[[str], socket.socket], address: str) -> Iterator[No
         yield
 
 
-def test_strangers_at_both_ports_keep_neither_clients_nor_peers_out(tmp_path: Path) -> None:
+def test_unauthenticated_callers_at_both_ports_keep_neither_clients_nor_peers_out(
+    tmp_path: Path,
+) -> None:
     devnet = Devnet(create(tmp_path / "devnet", 3))
     crowded, other, _ = devnet.layout.nodes
     try:

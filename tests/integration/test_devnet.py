@@ -126,7 +126,7 @@ def test_a_node_whose_port_is_taken_says_so(folder: Path) -> None:
     assert "utility-1" in raised.value.message
 
 
-def test_nodes_that_cannot_agree_on_a_leader_are_not_called_up(folder: Path) -> None:
+def test_nodes_that_cannot_agree_on_a_leader_are_not_reported_as_up(folder: Path) -> None:
     layout = create(folder, 3, settings=SETTINGS)
     net = Devnet(layout)
     asyncio.run(net.restart(layout.nodes[0].name, UP_SECONDS))
@@ -164,6 +164,6 @@ def test_in_the_foreground_it_takes_everything_down_when_interrupted(
     assert [node["pid"] for node in status(folder)["nodes"]] == [None, None]
 
 
-def test_another_number_of_nodes_than_there_are_is_refused(folder: Path) -> None:
+def test_a_node_count_that_differs_from_the_existing_devnet_is_refused(folder: Path) -> None:
     create(folder, 1, settings=SETTINGS)
     assert command("devnet", "up", "--nodes", "3", "--dir", folder, "--detach").returncode == 2

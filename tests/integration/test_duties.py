@@ -90,7 +90,7 @@ def transfer(layout: Layout, node: str, *more: str) -> "subprocess.CompletedProc
     ("leads", "to", "code"),
     [(False, (), "NOT_LEADING"), (True, ("--to", "nobody-1"), "TRANSFER_FAILED")],
 )
-def test_a_transfer_that_cannot_be_is_refused(
+def test_an_impossible_transfer_is_refused(
     devnet: Devnet, leads: bool, to: tuple[str, ...], code: str
 ) -> None:
     layout, deadline = devnet.layout, time.monotonic() + 90

@@ -45,7 +45,7 @@ BELOW: Final = 1_000
 GREATEST: Final = 2**64 - 1
 
 
-def test_four_nodes_bear_everything_at_once(tmp_path: Path) -> None:
+def test_four_nodes_survive_all_faults_at_once(tmp_path: Path) -> None:
     devnet = Devnet(create(tmp_path / "devnet", 4))
     try:
         asyncio.run(bear(devnet, devnet.layout))

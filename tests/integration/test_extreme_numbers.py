@@ -107,7 +107,7 @@ def throw_extremes(
         return [f"{what}: {each.result()}" for what, each in thrown if not right(each.result())]
 
 
-def test_no_number_of_a_client_is_a_fault_of_the_node(tmp_path: Path) -> None:
+def test_no_extreme_number_from_a_client_causes_an_internal_error(tmp_path: Path) -> None:
     with SingleNode(tmp_path, limits=Limits(max_requests_per_s=1_000_000)) as node:
         made = node.transaction(create("pump-1", set_("flow", 1)), create("tank"))
         assert node.outcome(made) == "COMMITTED"
@@ -118,7 +118,7 @@ def test_no_number_of_a_client_is_a_fault_of_the_node(tmp_path: Path) -> None:
         assert throw_extremes(Target(node, node.channel), METHODS, known) == []
 
 
-def test_no_number_of_a_peer_is_a_fault_of_the_node(tmp_path: Path) -> None:
+def test_no_extreme_number_from_a_peer_causes_an_internal_error(tmp_path: Path) -> None:
     with SingleNode(tmp_path, peers=1) as node:
         other = next(name for name in node.held if name != node.node_id)
         known = {"node_id": other, "chain_id": node.genesis.chain_id}

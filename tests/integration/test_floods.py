@@ -84,7 +84,7 @@ def flood(connection: socket.socket) -> None:
 
 
 @pytest.mark.parametrize("known", [False, True], ids=["a stranger", "a client"])
-def test_whoever_floods_a_connection_is_hung_up_on(
+def test_a_caller_that_floods_a_connection_is_disconnected(
     node: SingleNode, caplog: pytest.LogCaptureFixture, known: bool
 ) -> None:
     with idle(node.client_address, FLOODER) as connection, caplog.at_level(logging.WARNING):
@@ -97,7 +97,7 @@ def test_whoever_floods_a_connection_is_hung_up_on(
     assert "flooded" in caplog.text
 
 
-def test_a_node_that_floods_another_is_hung_up_on_and_named(
+def test_a_node_that_floods_another_is_disconnected_and_named(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     with SingleNode(tmp_path, peers=1) as attacked:

@@ -151,7 +151,9 @@ def test_a_call_without_a_message_is_answered(node: SingleNode) -> None:
     assert {target.throw(method, [], QUIET_S) for method in unary} == {"MALFORMED"}
 
 
-def test_a_stranger_is_turned_away_before_its_message_is_waited_for(node: SingleNode) -> None:
+def test_an_unauthenticated_caller_is_refused_without_waiting_for_its_message(
+    node: SingleNode,
+) -> None:
     def never() -> Iterator[bytes]:
         answered.wait(QUIET_S)
         yield b""
@@ -174,7 +176,7 @@ def until_quiet(target: Target) -> None:
 @pytest.mark.parametrize(
     "rounds", [ROUNDS, pytest.param(ROUNDS_FULL, marks=pytest.mark.full)], ids=["some", "many"]
 )
-def test_nonsense_from_a_client_earns_codes_and_changes_nothing(
+def test_nonsense_from_a_client_gets_error_codes_and_changes_nothing(
     node: SingleNode, rounds: int
 ) -> None:
     target = Target(node, node.channel)
@@ -192,7 +194,7 @@ def test_nonsense_from_a_client_earns_codes_and_changes_nothing(
 @pytest.mark.parametrize(
     "rounds", [ROUNDS, pytest.param(ROUNDS_FULL, marks=pytest.mark.full)], ids=["some", "many"]
 )
-def test_nonsense_from_a_peer_earns_codes_and_changes_nothing(
+def test_nonsense_from_a_peer_gets_error_codes_and_changes_nothing(
     peer: SingleNode, rounds: int
 ) -> None:
     target = Target(peer, peer.peer_channel)
@@ -207,7 +209,7 @@ def test_nonsense_from_a_peer_earns_codes_and_changes_nothing(
     assert answer.node_id == peer.node_id
 
 
-def test_a_greeted_peer_that_talks_nonsense_is_hung_up_on_with_a_code(peer: SingleNode) -> None:
+def test_a_greeted_peer_that_sends_nonsense_is_disconnected_with_a_code(peer: SingleNode) -> None:
     target, (exchange, *_) = Target(peer, peer.peer_channel), PEER_METHODS
     other = next(name for name in peer.held if name != peer.node_id)
     hello = peer_service_pb2.PeerHello(
@@ -227,7 +229,7 @@ def test_a_greeted_peer_that_talks_nonsense_is_hung_up_on_with_a_code(peer: Sing
     assert target.digest() == before
 
 
-def test_signed_nonsense_is_judged_by_codes_and_never_stops_the_node(node: SingleNode) -> None:
+def test_signed_nonsense_gets_error_codes_and_never_stops_the_node(node: SingleNode) -> None:
     node.take_writes()
     nonsense, outcomes = Nonsense(13, (node.key.public_key,)), Counter[str]()
     chosen = random.Random(13)

@@ -47,7 +47,7 @@ def test_members_change_a_rule_and_a_limit_by_plan_proposal_and_vote(devnet: Pat
     assert output_of(devnet, "plan", "rules", "max_operations=6")["approvals_needed"] == 3
 
 
-def test_a_proposal_is_withdrawn_by_who_made_it(devnet: Path) -> None:
+def test_a_proposal_is_withdrawn_by_its_proposer(devnet: Path) -> None:
     made = output_of(devnet, "propose", "remove", "sensors")
     number = made["events"][0]["subject"]
     assert refused(devnet, "withdraw", number, by="sensors") == "NOT_THE_PROPOSER"

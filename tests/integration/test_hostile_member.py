@@ -53,18 +53,18 @@ def test_writes_go_on_whatever_one_member_does(tmp_path: Path) -> None:
 @pytest.mark.full
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("attack", ATTACKS, ids=lambda attack: attack.__name__)
-def test_writes_go_on_while_one_member_keeps_at_it(tmp_path: Path, attack: Attack) -> None:
+def test_writes_go_on_while_one_member_keeps_attacking(tmp_path: Path, attack: Attack) -> None:
     play(tmp_path, [attack] * 3, scale=10)
 
 
-def test_a_member_that_leads_and_orders_nothing_is_named_left_shut_out_and_removed(
+def test_a_leader_that_orders_nothing_is_named_abandoned_shut_out_and_removed(
     tmp_path: Path,
 ) -> None:
     with three_and_an_evil_peer(tmp_path) as (devnet, evil):
         asyncio.run(get_rid(devnet, evil))
 
 
-def test_a_member_that_leads_one_node_only_does_not_part_the_others_for_long(
+def test_a_member_that_leads_one_node_only_does_not_split_the_others_for_long(
     tmp_path: Path,
 ) -> None:
     with three_and_an_evil_peer(tmp_path) as (devnet, evil):

@@ -34,7 +34,7 @@ def test_it_works_and_says_that_it_is_insecure(layout):
     assert "insecure transport: connections are neither encrypted nor authenticated" in messages
 
 
-def test_a_client_that_wants_tls_is_told_that_there_is_none(layout):
+def test_a_client_that_wants_tls_learns_that_there_is_none(layout):
     pinned = tuple(
         replace(node, certificates=(credential(node.node_id).certificate,))
         for node in layout.profile.nodes

@@ -64,7 +64,7 @@ async def all_of(items: AsyncIterator[Item]) -> list[Item]:
     return [each async for each in items]
 
 
-def test_every_read_is_proven_and_tells_what_the_plain_one_tells(world: World):
+def test_every_read_is_proven_and_matches_the_plain_read(world: World):
     async def work(ledger: Ledger) -> None:
         identity = ledger.identity
         async with connect(profile=world.profile, identity=identity, verify=False) as plain:
@@ -115,7 +115,7 @@ def test_an_own_write_is_seen_by_the_next_read(world: World):
     world.run(work)
 
 
-def test_what_is_not_there_is_said_by_name(world: World):
+def test_a_missing_item_is_named_in_the_error(world: World):
     async def work(ledger: Ledger) -> None:
         with refused(Code.TWIN_NOT_FOUND):
             await ledger.twins.get("never")
@@ -127,7 +127,7 @@ def test_what_is_not_there_is_said_by_name(world: World):
     world.run(work)
 
 
-def test_a_watch_tells_proven_updates_as_they_are_certified(world: World):
+def test_a_watch_reports_proven_updates_as_they_are_certified(world: World):
     async def work(ledger: Ledger) -> None:
         start = (await ledger.twins.update("tank-1", set={"level": 1})).cursor
         for level in range(3):

@@ -307,7 +307,7 @@ def hiding(method: str, request: bytes) -> Refusal | None:
     return Refusal("ACCESS_DENIED") if hidden else None
 
 
-def test_the_only_node_cannot_hide_a_twin_from_who_may_read_everything(world: World):
+def test_the_only_node_cannot_hide_a_twin_from_a_reader_with_full_access(world: World):
     async def read() -> None:
         async with world.connected(world.liar) as ledger:
             world.liar.refuse = hiding

@@ -100,7 +100,7 @@ def test_every_command_of_a_page_does_what_it_says(devnet: Devnet, page: Path) -
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", sorted(ALONE))
-def test_every_command_of_a_page_that_begins_with_nothing_does_what_it_says(
+def test_every_command_of_a_page_that_starts_from_scratch_does_what_it_says(
     terminal: Terminal, name: str
 ) -> None:
     for block in blocks_of(OPERATIONS / name):
@@ -133,7 +133,7 @@ def test_the_program_of_the_front_page_runs(devnet: Devnet) -> None:
 
 
 @pytest.mark.parametrize("page", ALL, ids=lambda page: str(page.relative_to(ROOT)))
-def test_no_command_is_fenced_as_something_that_nobody_runs(page: Path) -> None:
+def test_no_command_is_in_a_code_block_that_the_tests_skip(page: Path) -> None:
     programs = {
         line.split()[0] for each in ALL for block in blocks_of(each) for line in block.lines
     }

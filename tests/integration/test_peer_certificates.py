@@ -116,7 +116,7 @@ def warnings(node: SingleNode) -> str:
     return " ".join(status.warnings)
 
 
-def test_when_all_certificates_are_over_everybody_still_gets_through_and_is_warned(node):
+def test_when_all_certificates_are_expired_everybody_still_gets_through_and_is_warned(node):
     assert "certificate" not in warnings(node)
     open_before = Stream(node, node.held[NodeId(HONEST)], HONEST)
     let_count_until(node, 1)
@@ -205,7 +205,7 @@ def test_a_certificate_of_the_right_name_that_another_made_is_refused(node):
     assert error.code() is grpc.StatusCode.UNAVAILABLE
 
 
-def test_one_that_names_another_node_than_its_record_is_trusted_by_nobody(node):
+def test_a_certificate_that_names_another_node_than_its_record_is_trusted_by_nobody(node):
     """A member may record any bytes for its own node: also a certificate that names another's."""
     forged = credential(HONEST)
     change(node, other_0_1=[node.held[NodeId(HONEST)]], other_1_1=[forged])
@@ -243,7 +243,7 @@ def test_nobody_gets_through_in_plaintext(node):
         assert refused.value.code() is grpc.StatusCode.UNAVAILABLE
 
 
-def test_what_keeps_a_node_out_is_found_out_from_its_side(node):
+def test_a_node_that_is_refused_diagnoses_the_reason_itself(node):
     presented = node.held[node.node_id].certificate
     mine = node.held[NodeId(HONEST)]
 

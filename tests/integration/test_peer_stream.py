@@ -71,7 +71,7 @@ def term(node: SingleNode) -> int:
     return status.term
 
 
-def test_an_honest_stream_is_heard(node):
+def test_an_honest_stream_is_accepted(node):
     greeting = ExchangeRequest(hello=hello(node))
     answers = PeerServiceStub(node.peer_channel).Exchange(
         iter([greeting, vote_request(node, HONEST)]), timeout=10
@@ -80,13 +80,13 @@ def test_an_honest_stream_is_heard(node):
     assert term(node) == 50
 
 
-def test_a_message_in_another_nodes_name_closes_the_stream_unheard(node):
+def test_a_message_in_another_nodes_name_closes_the_stream_unprocessed(node):
     greeting = ExchangeRequest(hello=hello(node))
     assert refusal(node, greeting, vote_request(node, OTHER)) == "PEER_MISMATCH"
     assert term(node) < 50
 
 
-def test_a_message_meant_for_another_node_closes_the_stream_unheard(node):
+def test_a_message_meant_for_another_node_closes_the_stream_unprocessed(node):
     greeting = ExchangeRequest(hello=hello(node))
     assert refusal(node, greeting, vote_request(node, HONEST, OTHER)) == "PEER_MISMATCH"
     assert term(node) < 50
@@ -119,7 +119,7 @@ def test_a_batch_without_messages_is_malformed(node):
     assert refusal(node, greeting, ExchangeRequest()) == "MALFORMED"
 
 
-def test_a_consensus_message_that_says_nothing_is_malformed(node):
+def test_an_empty_consensus_message_is_malformed(node):
     empty = ExchangeRequest(consensus=ConsensusBatch(messages=[ConsensusMessage()]))
     assert refusal(node, ExchangeRequest(hello=hello(node)), empty) == "MALFORMED"
 

@@ -82,7 +82,7 @@ def test_a_node_proves_every_kind_of_claim_from_genesis_and_from_a_head(tmp_path
         with_ledger(node, work)
 
 
-def test_a_node_says_by_name_what_it_cannot_prove(tmp_path):
+def test_a_node_refuses_an_unprovable_claim_with_an_error_code(tmp_path):
     async def work(ledger: Ledger) -> None:
         last, later = await filled(ledger)
         refusals = {

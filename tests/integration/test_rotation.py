@@ -201,7 +201,7 @@ async def until_it_has_executed(layout: Layout, node: NodeEntry, height: int) ->
             await asyncio.sleep(0.1)
 
 
-def test_one_command_changes_until_when_a_certificate_counts(devnet):
+def test_one_command_changes_when_a_certificate_expires(devnet):
     asyncio.run(renew(devnet.layout))
 
 
@@ -222,7 +222,7 @@ async def certificates_of(layout: Layout, node: NodeEntry) -> dict[str, int]:
     return {each["fingerprint"]: each["valid_until_us"] for each in recorded}
 
 
-def test_members_that_record_strange_certificates_end_no_node_of_the_others(devnet):
+def test_members_that_record_unusual_certificates_crash_no_other_node(devnet):
     asyncio.run(bear_strange_certificates(devnet, devnet.layout))
 
 

@@ -275,5 +275,5 @@ async def wander(membership: Membership, chance: random.Random, steps: int) -> N
 @pytest.mark.full
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("seed", range(6))
-def test_no_order_of_changes_silences_and_restarts_shuts_anybody_out(tmp_path, seed: int):
+def test_no_order_of_changes_idle_periods_and_restarts_locks_anybody_out(tmp_path, seed: int):
     lived(tmp_path, 4, lambda membership: wander(membership, random.Random(seed), 10))

@@ -24,7 +24,7 @@ CALLS: Final = 50
 """The calls of each device, which are within its own limit."""
 
 
-def test_an_admin_revokes_its_devices_whatever_they_have_open(
+def test_an_admin_revokes_its_devices_whatever_calls_they_have_open(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("twinledger.node.serving._CLIENT_REQUEST_BYTES", REQUESTS * TRANSACTIONS)

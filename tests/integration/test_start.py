@@ -110,7 +110,7 @@ def test_a_fault_at_start_has_its_code_and_its_exit(folder, fault):
     assert "Traceback" not in ended.stderr
 
 
-def test_the_last_exit_is_kept_for_whoever_asks_later(folder):
+def test_the_last_exit_is_kept_for_later_inspection(folder):
     flipped_bit(folder)
     start(folder)
     last = DataFolder.last_exit(folder / "data")

@@ -195,13 +195,13 @@ MEANT: dict[Audience, set[Role]] = {
 }
 
 
-def test_every_method_that_there_is_is_declared():
+def test_every_existing_method_is_declared():
     health = methods_of([health_pb2.DESCRIPTOR])
     named = {f"{m.containing_service.name}.{m.name}" for m in (*METHODS, *PEER_METHODS, *health)}
     assert set(DECLARED) == named
 
 
-def test_every_service_of_the_client_port_is_walked(world: World):
+def test_every_service_of_the_client_port_is_covered(world: World):
     walked = {service.full_name for file in FILES for service in file.services_by_name.values()}
     health = health_pb2.DESCRIPTOR.services_by_name["Health"].full_name
     stub = reflection_pb2_grpc.ServerReflectionStub(world.node.channel)
@@ -211,7 +211,7 @@ def test_every_service_of_the_client_port_is_walked(world: World):
     assert served == walked | {health}
 
 
-def test_every_method_tells_only_whom_it_is_meant_for(world: World, peer: SingleNode):
+def test_every_method_answers_only_its_intended_audience(world: World, peer: SingleNode):
     """Calls all methods of both ports as all kinds of caller, and prints a table (pytest -s)."""
     wanted = {**wanted_of_clients(), **wanted_of_peers()}
     outcomes = {name: outcomes_of(world, method) for name, method in PATHS.items()}
@@ -319,7 +319,7 @@ def test_health_answers_anyone(world: World):
     assert answer.status == health_pb2.HealthCheckResponse.SERVING
 
 
-def test_only_the_call_that_tells_the_chain_is_open_to_who_does_not_know_it(world: World):
+def test_only_the_call_for_the_chain_id_is_open_to_callers_that_do_not_know_it(world: World):
     for method in METHODS:
         path = f"/{method.containing_service.full_name}/{method.name}"
         token = world.token(world.node.admin, path, chain_id=b"")
@@ -348,7 +348,7 @@ def test_a_call_that_waits_ends_when_its_caller_is_revoked(world: World) -> None
     assert code_of(call.exception()) == "IDENTITY_REVOKED"
 
 
-def test_who_changes_its_own_key_is_told_that_it_took_effect(world: World) -> None:
+def test_a_caller_that_changes_its_own_key_learns_that_the_change_took_effect(world: World) -> None:
     device = admitted(world, "rotating")
     rotation = RotateKey(identity=device.identity, public_key=SigningKey.generate().public_key)
     raw = world.node.transaction(Operation(rotate_key=rotation), signers=[device])

@@ -121,7 +121,7 @@ def story(tmp_path: Path, check: Callable[[Site], None]) -> None:
     asyncio.run(run())
 
 
-def test_an_ordinary_client_follows_the_log_and_whoever_may_not_read_blocks_learns_nothing(
+def test_an_ordinary_client_follows_the_log_and_one_without_block_access_learns_nothing(
     tmp_path: Path,
 ) -> None:
     def check(site: Site) -> None:
@@ -231,7 +231,7 @@ def test_a_node_without_the_port_loads_no_http_server() -> None:
     assert subprocess.run(words, capture_output=True, check=True).stdout.strip() == b"False"
 
 
-def test_a_listener_holds_so_many_connections_and_takes_others_when_some_go() -> None:
+def test_a_listener_limits_its_connections_and_accepts_new_ones_when_some_close() -> None:
     address = free_address()
     listener = listen(address, 2)
     host, port = address.split(":")

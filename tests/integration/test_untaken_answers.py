@@ -21,7 +21,7 @@ TAKE_NOTHING = frame(SETTINGS, 0, 0, b"\x00\x04" + bytes(4))
 """The initial window of each stream is 0 bytes."""
 
 
-def test_answers_that_nobody_takes_are_bounded_until_their_client_leaves(tmp_path: Path) -> None:
+def test_unread_answers_are_bounded_until_their_client_leaves(tmp_path: Path) -> None:
     with SingleNode(tmp_path) as node:
         assert node.outcome(node.transaction(create("large"))) == "COMMITTED"
         for number in range(PROPERTIES):

@@ -37,7 +37,7 @@ def devnet(tmp_path: Path) -> Iterator[Devnet]:
 
 @pytest.mark.full
 @pytest.mark.timeout(1800)
-def test_members_upgrade_one_by_one_and_begin_a_new_version_and_who_did_not_stops_before_it(
+def test_members_upgrade_one_by_one_and_a_node_not_upgraded_stops_before_the_new_version(
     devnet: Devnet,
 ) -> None:
     asyncio.run(story(devnet, devnet.layout))

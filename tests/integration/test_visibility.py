@@ -74,7 +74,7 @@ def test_a_property_that_may_not_be_read_is_left_out(world: World):
     assert ([p.path for p in whole.properties], whole.partial) == (["flow", "price"], False)
 
 
-def test_a_twin_of_which_nothing_may_be_read_is_not_there(world: World):
+def test_a_twin_with_no_readable_part_is_not_found(world: World):
     world.commit(create("b", set_("flow", 1)), world.hide("b"))
     calls = {
         world.seen.GetTwin: pb.GetTwinRequest(twin_id="b"),
@@ -181,7 +181,7 @@ def test_a_grant_ends_by_the_nodes_clock_while_no_block_comes(world: World):
     assert refusal(world.seen.GetTwin, request) == "TWIN_NOT_FOUND"
 
 
-def test_the_policy_shows_everyone_what_is_said_of_itself(world: World):
+def test_the_policy_shows_each_caller_the_rules_about_itself(world: World):
     world.commit(
         create("k", set_("x", 1)),
         put_rule("k", "member:other", READ),
@@ -213,7 +213,7 @@ def test_the_deciding_rule_is_named(world: World):
     assert explanation.decisions[0].ground == pb.GROUND_RULE
 
 
-def test_a_transactions_status_is_told_to_its_signers_member_and_auditors(world: World):
+def test_a_transactions_status_is_disclosed_to_its_signers_member_and_auditors(world: World):
     raw = world.node.transaction(create("m"))
     status = world.node.submit(raw)
     request = ledger_service_pb2.GetTransactionRequest(transaction_id=status.transaction_id)

@@ -36,7 +36,7 @@ def test_no_change_before_the_leader_committed_in_its_own_term(cluster: Cluster)
         cluster[S2].propose_configuration((S2, S3, S4), (S5,), Index(0))
 
 
-def test_once_it_may_change_the_old_leader_can_win_no_more(cluster: Cluster) -> None:
+def test_once_a_change_is_allowed_the_old_leader_can_no_longer_win(cluster: Cluster) -> None:
     cluster.settle()
     assert cluster[S2].commit == 2
     cluster[S2].propose_configuration((S2, S3, S4), (S5,), Index(0))

@@ -32,7 +32,7 @@ def cluster() -> Cluster:
     return cluster
 
 
-def test_the_first_write_does_not_make_the_second_coming_durable(cluster: Cluster) -> None:
+def test_the_first_write_does_not_make_a_reappended_entry_durable(cluster: Cluster) -> None:
     node = cluster.nodes["c"]
 
     (answer,) = node.sync_one()

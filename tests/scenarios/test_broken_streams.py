@@ -20,7 +20,7 @@ def led_by_a(names: str = "abcd") -> Cluster:
     return cluster
 
 
-def test_the_followers_of_a_killed_leader_elect_another_before_its_silence_would_tell() -> None:
+def test_the_followers_of_a_killed_leader_elect_another_before_the_election_timeout() -> None:
     cluster = led_by_a()
     cluster.propose("a", b"acknowledged")
     cluster.crash("a")
@@ -47,9 +47,7 @@ def test_a_leader_whose_stream_to_one_follower_broke_stays() -> None:
     assert {cluster[name].term for name in "abcd"} == {1}
 
 
-def test_a_follower_that_hears_no_more_of_its_leader_asks_in_vain_for_as_long_as_others_do() -> (
-    None
-):
+def test_a_follower_that_lost_its_leader_gets_no_votes_while_others_still_hear_it() -> None:
     cluster = led_by_a()
     cluster.cuts.add(("a", "b"))
     cluster["b"].disconnected(A)
@@ -97,7 +95,7 @@ def test_reads_under_way_are_given_up_when_the_stream_of_the_leader_breaks() -> 
     assert cluster.nodes["b"].aborted_reads == [b"b1"]
 
 
-def test_the_broken_stream_of_one_who_does_not_lead_means_nothing() -> None:
+def test_a_broken_stream_from_a_non_leader_is_ignored() -> None:
     cluster = led_by_a()
     for name, other in product("abcd", "bcd"):
         cluster[name].disconnected(NodeId(other))

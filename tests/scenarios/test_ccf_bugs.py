@@ -121,7 +121,9 @@ def test_5_an_acknowledgement_ends_where_the_message_ended(follower: Cluster) ->
     assert follower.nodes["b"].work() == [AppendAccepted(B, A, Term(1), Index(2))]
 
 
-def test_5_a_new_leader_is_not_told_of_entries_it_did_not_send(follower: Cluster) -> None:
+def test_a_new_leader_gets_no_acknowledgement_for_entries_it_did_not_send(
+    follower: Cluster,
+) -> None:
     second = chain(1, 1)[1]
     follower.follow("b", "c", term=2)
     follower.nodes["b"].work()

@@ -48,7 +48,7 @@ def test_a_removed_node_that_does_not_know_it_disturbs_nobody() -> None:
     assert leader.dropped["removed_sender"] == len(cluster.sent(PreVoteRequest, recipient="a")) > 3
 
 
-def test_a_node_that_raises_terms_without_being_let_disturbs_nobody() -> None:
+def test_a_node_that_raises_terms_without_permission_disturbs_nobody() -> None:
     cluster = Cluster("abc")
     leader = cluster.elect("a")
     for term in map(Term, range(2, 30)):
@@ -109,7 +109,7 @@ def test_a_leader_with_a_bare_quorum_stays() -> None:
     assert cluster.role("a") is Role.LEADER
 
 
-def test_one_that_campaigns_again_and_again_and_wants_no_vote_keeps_nobody_from_leading() -> None:
+def test_a_node_that_campaigns_repeatedly_without_wanting_votes_blocks_no_election() -> None:
     """It claims the newest log in its pre-vote requests, and the oldest in its vote requests."""
     cluster = Cluster("abcd")
     cluster.crash("d")
@@ -141,7 +141,7 @@ def test_nobody_pre_votes_to_the_term_after_one_that_has_just_begun() -> None:
     assert pre_votes_to_d(cluster, begun) is None
 
 
-def test_one_that_asks_for_the_same_votes_again_and_again_holds_nobody_up() -> None:
+def test_a_node_that_repeats_its_vote_requests_delays_nobody() -> None:
     cluster = Cluster("abc")
     time_out_one_after_another(cluster)
     cluster.crash("c")

@@ -123,7 +123,7 @@ def test_a_step_whose_majorities_may_miss_each_other_is_refused_whatever_the_led
     assert cluster["b"].leader is None
 
 
-def test_a_former_leaders_entry_is_not_committed_while_the_change_in_its_place_is_judged() -> None:
+def test_a_former_leaders_entry_is_not_committed_while_the_change_at_its_index_is_judged() -> None:
     """b led in term 2 and reached nobody; c leads in term 3 and has committed a change of voters.
 
     The entry of b at the same index is there while the change is judged, and must not count as the
@@ -149,7 +149,7 @@ def test_a_former_leaders_entry_is_not_committed_while_the_change_in_its_place_i
     assert cluster.payloads("b") == [b"x", b"x"]
 
 
-def test_a_follower_that_must_wait_takes_what_comes_before_and_the_rest_later() -> None:
+def test_a_waiting_follower_accepts_the_earlier_entries_now_and_the_rest_later() -> None:
     cluster = four_nodes()
     cluster.nodes["c"].hold_applies = True
     warrant = cluster.propose("a", b"e may vote")

@@ -8,7 +8,7 @@ from twinledger.consensus import Index, NodeId, NotCaughtUp, Role
 A, B, C = map(NodeId, "abc")
 
 
-def test_a_newcomer_may_not_vote_before_it_has_learnt() -> None:
+def test_a_newcomer_may_not_vote_before_it_has_been_a_learner() -> None:
     cluster = Cluster("ab", outsiders="c")
     leader = cluster.elect("a")
 

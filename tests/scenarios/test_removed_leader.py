@@ -104,7 +104,7 @@ def test_a_voter_that_is_being_removed_may_campaign_until_that_is_committed() ->
     assert cluster.leaders() == ["c"]
 
 
-def test_a_removed_follower_is_told_that_its_removal_is_committed() -> None:
+def test_a_removed_follower_learns_that_its_removal_is_committed() -> None:
     """CCF's sixth bug: a node that is being removed must take part until that is committed."""
     cluster = Cluster("abc")
     leader = cluster.elect("a")

@@ -131,7 +131,7 @@ def test_an_offer_that_the_log_has_overtaken_is_withdrawn(cluster: Cluster) -> N
     assert AppendAccepted(C, B, Term(2), Index(6)) in cluster.nodes["c"].work()
 
 
-def test_what_nobody_asked_for_cannot_be_installed(cluster: Cluster) -> None:
+def test_an_unrequested_snapshot_cannot_be_installed(cluster: Cluster) -> None:
     wrong = Snapshot(Index(60), Term(1), b"\x01" * 32, cluster.configuration, b"")
     with pytest.raises(InvariantViolation):
         cluster["c"].snapshot_installed(wrong)

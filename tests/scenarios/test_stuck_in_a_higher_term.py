@@ -9,7 +9,7 @@ from tests.unit.consensus.cluster import Cluster, quorum_proof
 from twinledger.consensus import HardState, NodeId, StaleTerm, Term
 
 
-def test_the_leader_learns_of_the_higher_term_and_all_meet_above_it() -> None:
+def test_the_leader_learns_of_the_higher_term_and_all_converge_on_a_later_one() -> None:
     cluster = Cluster("abc")
     cluster.elect("a")
     cluster.crash("c")

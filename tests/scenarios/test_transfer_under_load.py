@@ -16,7 +16,7 @@ from twinledger.consensus import (
 B = NodeId("b")
 
 
-def test_the_target_is_told_only_when_it_holds_everything() -> None:
+def test_the_target_is_asked_to_campaign_only_when_it_has_every_entry() -> None:
     cluster = Cluster("abc")
     leader = cluster.elect("a")
     leader.propose(b"one")

@@ -36,7 +36,7 @@ def test_without_stickiness_they_would(monkeypatch: pytest.MonkeyPatch) -> None:
     assert run(1, 5, 5_000, **QUIET, faults=("hang-up",)).elections > 1
 
 
-def test_the_others_learn_that_a_crashed_node_hung_up() -> None:
+def test_the_others_learn_that_a_crashed_node_disconnected() -> None:
     lines: list[str] = []
     crashes = QUIET | {"faults": ("crash-one",), "reports_disconnects": True}
     run(1, 5, 1_000, listener=lines.append, **crashes)

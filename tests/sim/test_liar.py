@@ -43,7 +43,7 @@ def test_one_liar_does_not_stop_the_others(
 @pytest.mark.full
 @each_liar
 @pytest.mark.parametrize("group", range(30, 130))
-def test_one_liar_does_not_stop_the_others_in_further_worlds(
+def test_one_liar_does_not_stop_the_others_in_further_seeds(
     group: int, liar: Lies, record_property: Property
 ) -> None:
     check_group(group, liar, record_property)
@@ -83,18 +83,18 @@ def hunt(seeds: range) -> str:
     pytest.fail(f"the mutant survived {len(seeds)} seeds")
 
 
-def test_who_believes_every_proof_is_led_by_the_liar(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_that_trusts_every_proof_is_led_by_the_liar(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(proof_checks, "is_valid", lambda _core, _sender, _proof: True)
     assert hunt(range(20)) in {"terms", "leaders"}
 
 
-def test_who_soon_believes_a_few_signers_is_led_by_the_liar(
+def test_a_node_that_trusts_a_few_signers_too_soon_is_led_by_the_liar(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(proof_checks, "_BEHIND_AFTER", 2)
     assert hunt(range(100)) in {"terms", "leaders"}
 
 
-def test_the_time_that_a_node_led_is_no_time_without_a_leader() -> None:
+def test_time_with_a_leader_is_not_counted_as_leaderless() -> None:
     """Else n1 believes two signers of four here, 22 election timeouts after it led."""
     run(920053, 4, EVENTS, liar=Lies.VOTES)

@@ -47,7 +47,7 @@ def test_a_window_of_one_entry_takes_a_round_trip_for_each_and_a_wide_one_does_n
     assert wide.replication_us(50) == 2_010
 
 
-def test_in_the_mended_world_a_client_waits_longer_each_time_it_waited_in_vain() -> None:
+def test_after_faults_heal_a_client_waits_longer_after_each_timeout() -> None:
     knobs = replace(draw_knobs(1), clients=1, timeout_us=100_000, latency_mean_us=1, spares=0)
     context, asked = create_context(1, 1, knobs, None), list[int]()
     scheduler = context.scheduler

@@ -117,7 +117,7 @@ PROMISES = {"vote durability", "acknowledgement durability", "commit durability"
     ],
     ids=lambda mutant: mutant.__name__,
 )
-def test_a_promise_that_is_not_durable_is_seen_as_it_leaves(
+def test_a_promise_that_is_not_durable_is_detected_when_it_is_sent(
     mutant: Mutant, monkeypatch: Patch
 ) -> None:
     mutant(monkeypatch)
@@ -149,7 +149,7 @@ def test_a_forgotten_vote_elects_two_leaders(mutant: Mutant, monkeypatch: Patch)
 
 @pytest.mark.usefixtures("unchecked_promises")
 @pytest.mark.parametrize("mutant", [sync_left_out, sync_left_out_now_and_then])
-def test_what_is_read_back_without_a_sync_is_not_there(mutant: Mutant, monkeypatch: Patch) -> None:
+def test_data_read_back_without_a_sync_is_not_durable(mutant: Mutant, monkeypatch: Patch) -> None:
     mutant(monkeypatch)
     assert hunt(range(10)) in {"log reader contract", "core invariant", "state machine safety"}
 
@@ -175,6 +175,6 @@ def test_a_previous_entry_that_is_not_checked_tears_the_logs_apart(monkeypatch: 
     assert invariant == "log matching"
 
 
-def test_counting_for_an_earlier_term_is_seen(monkeypatch: Patch) -> None:
+def test_committing_by_count_in_an_earlier_term_is_detected(monkeypatch: Patch) -> None:
     earlier_terms_committed_by_counting(monkeypatch)
     assert hunt(range(40)) == "commit rule"

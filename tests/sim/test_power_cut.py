@@ -110,7 +110,7 @@ def test_a_disk_that_acknowledges_without_syncing_loses_what_it_acknowledged(
     assert contents(disk) != replay(records)
 
 
-def test_recovery_that_believes_records_behind_a_hole_is_found(
+def test_recovery_that_trusts_records_behind_a_hole_is_detected(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     edit(monkeypatch, Disk, "recover", "break", "continue")

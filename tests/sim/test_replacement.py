@@ -41,7 +41,7 @@ def lost(world: World) -> list[Process]:
 
 
 @pytest.mark.parametrize("seeds", [range(710, 716), range(727, 733)])
-def test_whoever_lost_data_is_removed_and_its_successor_learns_before_it_votes(
+def test_a_node_that_lost_data_is_removed_and_its_successor_starts_as_a_learner(
     seeds: range,
 ) -> None:
     replaced = 0
@@ -73,7 +73,7 @@ def test_nothing_depends_on_ids_that_were_removed_long_ago(
     assert forgotten >= 3
 
 
-def test_without_replacement_the_damaged_stay_away() -> None:
+def test_without_replacement_damaged_nodes_stay_down() -> None:
     world = lived(705, replaces=False)
     assert lost(world)
     assert len(world.context.processes) == 5
@@ -89,14 +89,14 @@ def hunt(*faults: str) -> str:
     pytest.fail("nobody saw it")
 
 
-def test_a_damaged_store_that_is_opened_all_the_same_is_seen(
+def test_a_damaged_store_that_is_opened_anyway_is_detected(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(Disk, "_check_acknowledged", lambda _disk: None)
     assert hunt("bit-flip", "crash-many") == "lost ids stay silent"
 
 
-def test_an_empty_disk_under_an_old_id_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_empty_disk_under_an_old_id_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     edit(monkeypatch, Nemesis, "_lost_file", "happens(self._random, 0.5)", "False")
     edit(monkeypatch, Lifecycle, "start", "process.up or process.damaged", "process.up")
     edit(monkeypatch, Lifecycle, "mark_damaged", "self.lost(process)", START_AGAIN)

@@ -18,7 +18,7 @@ print(run(11, 5, 2000).trace_hash)
 
 
 @pytest.mark.parametrize("seed", range(600, 606))
-def test_two_runs_of_a_seed_are_one(seed: int) -> None:
+def test_two_runs_of_a_seed_are_identical(seed: int) -> None:
     assert run(seed, 5, 3_000) == run(seed, 5, 3_000)
 
 
@@ -45,14 +45,16 @@ def test_listening_changes_nothing() -> None:
     assert all(len(text.split()) >= 3 for text in lines)
 
 
-def test_progress_is_told_every_thousand_events() -> None:
+def test_progress_is_reported_every_thousand_events() -> None:
     reported: list[int] = []
     run(3, 3, 3_500, progress=reported.append)
     assert len(reported) == 3
     assert reported == sorted(reported)
 
 
-def test_a_broken_world_tells_seed_knobs_and_last_events(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_simulation_reports_its_seed_knobs_and_last_events(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(Disk, "sync", lambda _disk, _sequence: None)
     with pytest.raises(InvariantBroken) as raised:
         run(7, 5, 2_000)
@@ -63,7 +65,7 @@ def test_a_broken_world_tells_seed_knobs_and_last_events(monkeypatch: pytest.Mon
     assert 1 <= len(report.split("last events:\n")[1].splitlines()) <= 50
 
 
-def test_a_world_in_which_nothing_happens_is_found_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_simulation_without_progress_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Process, "crash", never_to_return(Process.crash))
     with pytest.raises(InvariantBroken, match="nothing happens any more"):
         run(7, 3, 50_000, faults=("power-cut",), targeted_faults=())

@@ -109,7 +109,7 @@ def test_the_nearest_node_cannot_hide_a_proposal_while_nothing_is_certified(
 
 
 @pytest.mark.parametrize("refuses", [False, True], ids=["expired", "refused"])
-def test_one_nodes_word_is_no_outcome_while_the_others_are_busy(
+def test_one_nodes_answer_is_no_outcome_while_the_others_are_busy(
     monkeypatch: pytest.MonkeyPatch, refuses: bool
 ) -> None:
     with simulated() as world:

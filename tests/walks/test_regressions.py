@@ -128,7 +128,7 @@ def test_a_node_with_a_wrong_clock_serves_a_client_that_comes_before_its_peers(w
     world.run(world.write_and_read(site))
 
 
-def test_a_clock_that_was_wrong_when_its_node_went_off_helps_no_other_wrong_one(world) -> None:
+def test_a_clock_that_was_wrong_when_its_node_stopped_supports_no_other_wrong_clock(world) -> None:
     off, wrong, *_ = world.up
     off.machine.ahead_s = 3_600
     world.run(asyncio.sleep(5))
@@ -289,7 +289,7 @@ def test_a_write_that_one_node_answers_late_and_others_refuse_is_not_refused(
         assert world.run(ledger.twins.get("order-1")).version == 1
 
 
-def test_an_identity_that_expired_while_all_nodes_stood_still_is_refused(world) -> None:
+def test_an_identity_that_expired_while_all_nodes_were_idle_is_refused(world) -> None:
     key, until_us = world.folder / "meter.key", int((time.time() + 3_600) * 1e6)
     device = ("utility/meter", "--role", "device", "--out", key, "--valid-until", until_us)
     world.command("identity", "add", *device, "--profile", world.profile("utility"))

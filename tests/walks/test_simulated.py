@@ -26,7 +26,7 @@ def test_one_operation_of_each_kind_disturbs_nobody(founders: int, round_trip_s:
     assert list(walked.steps) == ONE_OF_EACH
 
 
-def test_a_world_without_a_quorum_is_found_out() -> None:
+def test_a_world_without_a_quorum_is_detected() -> None:
     with simulated() as world:
         world.check()
         for site in world.up[:2]:

@@ -28,7 +28,7 @@ def fragile() -> Iterator[Fragile]:
     yield Fragile()
 
 
-def test_a_failing_walk_is_cut_down_to_the_steps_that_it_takes():
+def test_a_failing_walk_is_shrunk_to_the_steps_that_it_needs():
     shrunk = shortest(fragile, walk(fragile, draw(1), 60))
     assert shrunk.commands == ("kill", "vote")
     assert shrunk.failure is not None

@@ -108,7 +108,7 @@ def _payloads(entries: list[Entry]) -> list[Block]:
     return [(entry.kind, entry.payload) for entry in entries]
 
 
-def test_a_configuration_that_the_ledger_does_not_call_for_is_refused_and_its_leader_left(
+def test_a_configuration_not_decided_by_the_ledger_is_refused_and_its_leader_abandoned(
     consortium: Consortium, leader: HostileMember
 ) -> None:
     voters = tuple(sorted(node.node_id for _, node in consortium.genesis.nodes))
@@ -126,7 +126,7 @@ def test_a_configuration_that_the_ledger_does_not_call_for_is_refused_and_its_le
     assert [each.log_height for each in nodes] == [1, 1, 1]
 
 
-def test_a_leader_that_tells_two_histories_certifies_one_and_is_named(
+def test_a_leader_that_presents_two_histories_certifies_one_and_is_named(
     consortium: Consortium, leader: HostileMember
 ) -> None:
     """One follower is misled. It signed only one history, so it is never accused."""

@@ -70,7 +70,7 @@ def test_a_witness_of_two_histories_is_named_disqualified_and_comes_back_with_an
     consortium.check_no_conflict()
 
 
-def test_a_witness_that_changes_its_key_between_two_histories_is_found_out_all_the_same(
+def test_a_witness_that_changes_its_key_between_two_histories_is_still_detected(
     consortium: Consortium, liar: HostileMember
 ) -> None:
     create_certified(consortium, "first")

@@ -90,11 +90,11 @@ def test_others_sign_with_their_own_key_files(talk: Run, node: FakeNode, tmp_pat
     assert "pump-7, version 1" in done.stdout
 
 
-def test_a_permission_that_is_none_is_refused(talk: Run) -> None:
+def test_an_unknown_permission_is_refused(talk: Run) -> None:
     assert talk("access", "grant", "pump-7", "everyone", "see").exit_code == 2
 
 
-def test_a_refusal_is_told_with_its_code(talk: Run, node: FakeNode) -> None:
+def test_a_refusal_is_reported_with_its_code(talk: Run, node: FakeNode) -> None:
     node.ledger.outcomes.append("SIGN_OFF_MISSING")
     done = talk("access", "lift", "pump-7", "--json")
     assert done.exit_code == 1
@@ -122,7 +122,7 @@ def test_the_policy_is_shown_in_words_and_as_json(talk: Run) -> None:
     assert printed["partial"] is False
 
 
-def test_an_explanation_names_what_was_asked_and_what_decides(talk: Run, node: FakeNode) -> None:
+def test_an_explanation_names_the_request_and_the_deciding_rule(talk: Run, node: FakeNode) -> None:
     arguments = ("access", "explain", "maker/admin", "pump-7", "reported/motor")
     text = talk(*arguments).stdout
     assert node.reads[-1].identity == "maker/admin"

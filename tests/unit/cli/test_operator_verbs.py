@@ -99,7 +99,7 @@ def test_a_node_is_not_made_for_a_genesis_file_that_lacks_a_signature(
     assert not (folder / "data").exists()
 
 
-def test_a_node_that_runs_tells_its_state(talk: Run, node: FakeNode) -> None:
+def test_a_node_that_runs_reports_its_state(talk: Run, node: FakeNode) -> None:
     printed = json.loads(talk("node", "status", "--node", node.address, "--json").stdout)
     assert printed["running"] is True
     assert printed["role"] == "leader"
@@ -112,7 +112,7 @@ def test_a_node_that_the_profile_does_not_name_is_not_asked(talk: Run) -> None:
     assert "node-1" in json.loads(done.stderr)["message"]
 
 
-def test_a_node_that_is_down_tells_why_it_stopped(run: Run, genesis: Path, folder: Path) -> None:
+def test_a_node_that_is_down_reports_why_it_stopped(run: Run, genesis: Path, folder: Path) -> None:
     run("node", "init", "--id", "utility-1", "--genesis", genesis, "--dir", folder)
     asked = ("node", "status", "--config", folder / "node.toml", "--timeout", "1")
     never_ran = run(*asked, "--json")
@@ -128,11 +128,11 @@ def test_a_node_that_is_down_tells_why_it_stopped(run: Run, genesis: Path, folde
     assert "Make room." in displayed.stdout
 
 
-def test_a_node_must_be_named_one_way(run: Run) -> None:
+def test_a_node_must_be_named_by_exactly_one_option(run: Run) -> None:
     assert run("node", "status").exit_code == 2
 
 
-def test_running_with_a_configuration_that_is_none_exits_with_78(run: Run, tmp_path: Path) -> None:
+def test_running_with_an_invalid_configuration_exits_with_78(run: Run, tmp_path: Path) -> None:
     assert run("node", "run", "--config", tmp_path / "nowhere.toml").exit_code == 78
 
 
@@ -173,7 +173,7 @@ def test_of_every_identity_it_is_listed_whether_it_may_sign_now_and_until_when(
     assert fields.items() <= printed.items()
 
 
-def test_an_identity_may_be_valid_for_a_time_that_is_named_as_people_name_it(
+def test_an_identitys_validity_may_be_given_in_human_readable_form(
     talk: Run, node: FakeNode, tmp_path: Path
 ) -> None:
     between = ("--valid-from", "1970-01-01T00:00:01Z", "--valid-until", "9000000000000000")
@@ -206,9 +206,7 @@ def test_the_key_of_an_identity_that_may_have_been_admitted_is_kept(
     assert Identity.load(key).name == "utility/new"
 
 
-def test_an_identity_whose_time_is_over_is_not_admitted(
-    talk: Run, node: FakeNode, tmp_path: Path
-) -> None:
+def test_an_expired_identity_is_not_admitted(talk: Run, node: FakeNode, tmp_path: Path) -> None:
     key = tmp_path / "new.key"
     add = ("identity", "add", "utility/new", "--role", "device", "--out", key)
     assert talk(*add, "--valid-until", "2001-01-01T00:00Z").exit_code == 2
@@ -232,7 +230,7 @@ def test_blocks_are_shown(talk: Run) -> None:
     assert _json(talk, "block", "get", "0")["transactions"] == []
 
 
-def test_a_block_that_is_none_is_refused(talk: Run) -> None:
+def test_an_invalid_block_is_refused(talk: Run) -> None:
     for height, code in (("9", "BLOCK_NOT_FOUND"), ("x", "BAD_REQUEST"), ("9" * 30, "BAD_REQUEST")):
         done = talk("block", "get", height, "--json")
         assert json.loads(done.stderr)["code"] == code

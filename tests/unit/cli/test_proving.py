@@ -104,7 +104,7 @@ def test_a_proof_may_begin_at_a_trusted_head(node: FakeNode, talk: Run, tmp_path
         ("twin from a head", "PROOF_NOT_ANCHORED"),
     ],
 )
-def test_a_node_that_proves_something_else_is_not_believed(
+def test_a_node_that_proves_something_else_is_not_trusted(
     answer: str, code: str, node: FakeNode, talk: Run, tmp_path: Path
 ):
     node.ledger.bundles.append(CASES[answer].raw)
@@ -114,7 +114,7 @@ def test_a_node_that_proves_something_else_is_not_believed(
     assert not (tmp_path / "a.proof").exists()
 
 
-def test_a_damaged_answer_is_not_believed(node: FakeNode, talk: Run, tmp_path: Path):
+def test_a_damaged_answer_is_not_trusted(node: FakeNode, talk: Run, tmp_path: Path):
     raw = CASES["twin from genesis"].raw
     node.ledger.bundles.append(raw[:-1] + bytes([raw[-1] ^ 1]))
     done = talk("twin", "prove", "pump-7", "--out", tmp_path / "a.proof")
@@ -130,12 +130,12 @@ def test_a_damaged_answer_is_not_believed(node: FakeNode, talk: Run, tmp_path: P
         ["--silent-between", "1", "2", "--at", "3"],
     ],
 )
-def test_two_claims_at_once_are_a_wrong_use(arguments: list[str], talk: Run, tmp_path: Path):
+def test_two_claims_at_once_are_a_usage_error(arguments: list[str], talk: Run, tmp_path: Path):
     done = talk("twin", "prove", "pump-7", *arguments, "--out", tmp_path / "a.proof")
     assert done.exit_code == 2
 
 
-def test_the_receipt_of_a_transaction_that_took_effect_is_had_later(
+def test_the_receipt_of_a_transaction_that_took_effect_can_be_fetched_later(
     node: FakeNode, talk: Run, run: Run, tmp_path: Path
 ):
     case, out = CASES["transaction from genesis"], tmp_path / "a.proof"
@@ -178,7 +178,7 @@ def test_a_receipt_that_could_not_be_written_is_refused_before_anything_is_submi
     assert not node.ledger.receipts
 
 
-def test_a_file_that_is_there_keeps_its_content_when_nothing_is_proven(
+def test_an_existing_file_keeps_its_content_when_nothing_is_proven(
     node: FakeNode, talk: Run, tmp_path: Path
 ):
     (tmp_path / "a.proof").write_bytes(b"an older one")

@@ -88,7 +88,7 @@ def test_the_other_changes_are_sent(
         (("--increment", "starts=many"), "WRONG_TYPE"),
     ],
 )
-def test_a_value_that_cannot_be_has_its_own_code(
+def test_an_invalid_value_has_its_own_code(
     talk: Run, node: FakeNode, arguments: tuple[str, ...], code: str
 ) -> None:
     done = talk("twin", "set", "pump-7", *arguments, "--json")
@@ -131,7 +131,7 @@ def test_twins_are_read(talk: Run) -> None:
 
 
 @pytest.mark.parametrize("verb", ["get", "history", "trace"])
-def test_twins_are_read_by_people_too(talk: Run, verb: str) -> None:
+def test_twins_are_also_printed_in_human_readable_form(talk: Run, verb: str) -> None:
     talk("twin", "set", "pump-7", "flow=13.0")
     done = talk("twin", verb, "pump-7")
     assert done.exit_code == 0, done.stderr
@@ -146,6 +146,6 @@ def test_watching_ends_after_as_many_updates_as_are_wanted(talk: Run) -> None:
     assert [json.loads(line)["version"] for line in done.stdout.splitlines()] == [2, 3]
 
 
-def test_a_cursor_that_is_none_is_refused(talk: Run) -> None:
+def test_an_invalid_cursor_is_refused(talk: Run) -> None:
     done = talk("twin", "watch", "--after", "yesterday", "--json")
     assert json.loads(done.stderr)["code"] == "BAD_REQUEST"

@@ -83,7 +83,7 @@ def test_one_line_without_effect_fails_the_command_and_is_named(talk: Run, node:
     assert printed[3]["error"] is None
 
 
-def test_people_are_told_how_many_were_done(talk: Run, node: FakeNode) -> None:
+def test_the_text_output_reports_how_many_were_done(talk: Run, node: FakeNode) -> None:
     node.ledger.outcomes.extend(["COMMITTED", "TWIN_NOT_FOUND"])
     done = talk("tx", "submit", "-", "--in-order", text=UPDATE % 1 + UPDATE % 2)
     assert done.exit_code == 1
@@ -102,7 +102,7 @@ def test_a_line_that_may_have_taken_effect_is_not_counted_as_failed(
     assert "line 2: TOO_LARGE" in done.stderr
 
 
-def test_a_line_that_is_not_right_ends_it_and_is_named(talk: Run, node: FakeNode) -> None:
+def test_an_invalid_line_ends_the_command_and_is_named(talk: Run, node: FakeNode) -> None:
     done = talk("tx", "submit", "-", "--json", text=UPDATE % 1 + "{oops\n" + UPDATE % 3)
     assert done.exit_code == 1
     error = json.loads(done.stderr)
@@ -124,7 +124,7 @@ def test_in_order_sends_a_line_only_when_the_one_before_is_done(talk: Run, node:
     assert node.messages == [1] * 5
 
 
-def test_a_status_tells_what_became_of_a_transaction(talk: Run) -> None:
+def test_status_reports_the_outcome_of_a_transaction(talk: Run) -> None:
     receipt = json.loads(talk("twin", "set", "pump-7", "flow=1", "--json").stdout)
     printed = json.loads(talk("tx", "status", receipt["transaction_id"], "--json").stdout)
     assert printed["stage"] == "COMMITTED"
@@ -133,7 +133,7 @@ def test_a_status_tells_what_became_of_a_transaction(talk: Run) -> None:
     assert "COMMITTED" in talk("tx", "status", receipt["transaction_id"]).stdout
 
 
-def test_an_id_that_is_none_is_refused(talk: Run) -> None:
+def test_an_invalid_id_is_refused(talk: Run) -> None:
     done = talk("tx", "status", "zz", "--json")
     assert done.exit_code == 1
     assert json.loads(done.stderr)["code"] == "BAD_REQUEST"

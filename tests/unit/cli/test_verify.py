@@ -77,7 +77,7 @@ def test_a_proof_that_begins_elsewhere_than_at_the_anchor_is_not_anchored(tmp_pa
     assert (done.exit_code, "PROOF_NOT_ANCHORED" in done.stderr) == (1, True)
 
 
-def test_what_is_wrong_leaves_as_json_too(tmp_path: Path, run: Run):
+def test_errors_are_printed_as_json_too(tmp_path: Path, run: Run):
     done = run(
         "verify", kept(tmp_path, CASES["twin from genesis"]), "--chain-id", "00" * 32, "--json"
     )
@@ -86,19 +86,21 @@ def test_what_is_wrong_leaves_as_json_too(tmp_path: Path, run: Run):
 
 
 @pytest.mark.parametrize("content", [b"", b"text", bytes(17 << 20), b"twinledger-proof/v1\n"])
-def test_a_file_that_is_no_bundle_is_refused_by_name(content: bytes, tmp_path: Path, run: Run):
+def test_a_file_that_is_no_bundle_is_refused_with_an_error_code(
+    content: bytes, tmp_path: Path, run: Run
+):
     (tmp_path / "a.proof").write_bytes(content)
     done = run("verify", str(tmp_path / "a.proof"), "--chain-id", CHAIN)
     assert (done.exit_code, "PROOF_MALFORMED" in done.stderr) == (1, True)
 
 
-def test_a_chain_id_that_is_none_is_a_wrong_use(tmp_path: Path, run: Run):
+def test_an_invalid_chain_id_is_a_usage_error(tmp_path: Path, run: Run):
     assert (
         run("verify", kept(tmp_path, CASES["twin from genesis"]), "--chain-id", "xy").exit_code == 2
     )
 
 
-def test_the_words_tell_what_was_asked(tmp_path: Path, run: Run):
+def test_the_text_output_states_the_requested_claim(tmp_path: Path, run: Run):
     done = run("verify", kept(tmp_path, CASES["history from genesis"]), "--chain-id", CHAIN)
     assert "twin pump-7 was at version 4" in done.output
     assert "Its history is complete: 4 updates, no more, no fewer." in done.output

@@ -61,12 +61,12 @@ async def answer(*replies: Reply | None, seen: int = 0) -> ReportedAnswer[str]:
         return await agreed(session, len(replies), read)
 
 
-def test_more_must_say_the_same_than_may_lie():
+def test_more_nodes_must_agree_than_may_lie():
     assert [needed(members) for members in (1, 2, 3, 4, 5, 7, 10)] == [1, 2, 2, 2, 2, 3, 4]
 
 
 @looped
-async def test_a_node_that_says_something_else_is_not_believed() -> None:
+async def test_a_node_that_disagrees_is_not_trusted() -> None:
     result = await answer((9, "false"), (5, "true"), (6, "true"), None, None)
     assert result == ReportedAnswer("true", 5, ("n2", "n3"))
 
@@ -84,7 +84,7 @@ async def test_a_liar_makes_no_old_state_look_newer() -> None:
 
 
 @looped
-async def test_too_few_that_say_the_same_are_named() -> None:
+async def test_too_few_agreeing_nodes_are_named_in_the_error() -> None:
     with refused(Code.NOT_AGREED, "2 of 5 must, and these do: n2"):
         await answer(None, (5, "one"), None, None, None)
     with refused(Code.NOT_AGREED, "none"):
@@ -92,7 +92,7 @@ async def test_too_few_that_say_the_same_are_named() -> None:
 
 
 @looped
-async def test_what_lies_behind_the_clients_own_write_is_no_answer() -> None:
+async def test_an_answer_older_than_the_clients_own_write_is_ignored() -> None:
     with refused(Code.NOT_AGREED, "at height 5, this client has seen 6"):
         await answer((5, "old"), (5, "old"), seen=6)
 

@@ -39,7 +39,7 @@ async def outcome(made: Attempts, failures: list[LedgerError], now: Clock | None
 
 
 @looped
-async def test_a_node_that_says_to_come_after_the_deadline_is_not_asked_again(
+async def test_a_node_whose_retry_delay_exceeds_the_deadline_is_not_asked_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(attempts, "_PAUSE_SECONDS_MAX", 2 * TIMEOUT_S)
@@ -53,7 +53,7 @@ async def test_a_node_that_says_to_come_after_the_deadline_is_not_asked_again(
     ids=["second", "first"],
 )
 @looped
-async def test_a_try_that_the_deadline_cut_off_leaves_the_last_answer_standing(
+async def test_an_attempt_cut_off_by_the_deadline_keeps_the_previous_answer(
     answers: list[LedgerError], expected: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = put_into(attempts, monkeypatch)

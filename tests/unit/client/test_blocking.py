@@ -135,7 +135,7 @@ def test_many_transactions_go_through_a_window_of_any_size(
 
 
 @pytest.mark.parametrize("before", [0, 3, 100])
-def test_what_a_source_gave_before_it_failed_has_its_outcomes(
+def test_transactions_yielded_before_a_source_failed_get_their_outcomes(
     node: FakeNode, identity: Identity, before: int
 ) -> None:
     positions = list[int]()

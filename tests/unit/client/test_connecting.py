@@ -14,7 +14,7 @@ from twinledger.credentials.diagnosis import Handshake, probe
 
 
 @looped
-async def test_without_a_chain_id_the_first_node_is_believed(node: FakeNode) -> None:
+async def test_without_a_chain_id_the_first_node_is_trusted(node: FakeNode) -> None:
     async with connect(node.address, insecure=True, verify=False) as ledger:
         assert ledger.chain_id == CHAIN_ID
 
@@ -110,7 +110,7 @@ async def test_the_other_nodes_are_learnt_unless_that_is_not_wanted(nodes: Nodes
 
 
 @looped
-async def test_an_error_that_is_not_of_our_nodes_becomes_one_of_ours(node: FakeNode) -> None:
+async def test_a_foreign_error_is_converted_to_one_of_ours(node: FakeNode) -> None:
     async with connect(node.address, insecure=True, verify=False) as ledger:
         node.read_steps.append(Loss(status=grpc.StatusCode.PERMISSION_DENIED))
         with pytest.raises(LedgerError) as raised:

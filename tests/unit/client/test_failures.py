@@ -37,7 +37,7 @@ ADDRESS = "127.0.0.1:7001"
         (grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded", Code.CONNECTION_LOST),
     ],
 )
-def test_a_status_that_is_not_of_our_nodes_becomes_an_error_of_ours(
+def test_a_foreign_status_is_converted_to_one_of_our_errors(
     status: grpc.StatusCode, details: str, code: Code
 ) -> None:
     empty = grpc.aio.Metadata()
@@ -80,7 +80,7 @@ HALF_AN_INFO = AnyMessage(type_url="type.googleapis.com/google.rpc.ErrorInfo", v
 @pytest.mark.parametrize(
     "sent", [b"\xff", status_pb2.Status(details=[HALF_AN_INFO]).SerializeToString()]
 )
-def test_details_that_cannot_be_read_count_as_not_sent(sent: bytes) -> None:
+def test_unreadable_error_details_are_treated_as_absent(sent: bytes) -> None:
     trailer = grpc.aio.Metadata(("grpc-status-details-bin", sent))
     error = grpc.aio.AioRpcError(
         grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), trailer, "gone", None
@@ -90,7 +90,9 @@ def test_details_that_cannot_be_read_count_as_not_sent(sent: bytes) -> None:
 
 
 @looped
-async def test_what_a_node_said_last_is_kept_when_a_message_fails_for_it(node: FakeNode) -> None:
+async def test_a_nodes_last_error_is_kept_when_a_later_message_fails_because_of_it(
+    node: FakeNode,
+) -> None:
     node.door = Refusal("TOKEN_EXPIRED")
     async with open_channel(node.address, None) as channel:
         ending, stub = FinalStatus(), cast("Any", LedgerServiceStub(channel))

@@ -112,7 +112,7 @@ async def test_a_client_that_is_open_follows_with_its_reads(case: Case) -> None:
 
 
 @looped
-async def test_what_a_node_merely_says_of_the_nodes_is_never_followed(case: Case) -> None:
+async def test_unproven_node_records_are_never_followed(case: Case) -> None:
     evil = FakeNode(case.node.ledger, credentials=[credential("evil")])
     try:
         case.node.lie = lambda _: pb.ProveResponse()
@@ -171,7 +171,7 @@ def honest(world: World, since: int) -> bytes:
 )
 @pytest.mark.parametrize("seen", [False, True])
 @looped
-async def test_a_head_that_is_not_proven_moves_no_trust(
+async def test_a_head_that_is_not_proven_does_not_change_the_trusted_nodes(
     case: Case, forge: Callable[[World, int], bytes], code: Code, seen: bool
 ) -> None:
     if seen:
@@ -205,7 +205,7 @@ async def test_a_profile_that_was_put_back_follows_the_head_beside_it(case: Case
 
 
 @looped
-async def test_whoever_named_the_nodes_to_call_calls_no_others(case: Case) -> None:
+async def test_a_client_given_explicit_nodes_calls_no_others(case: Case) -> None:
     rotate(case.node.world, case.node.address, case.own.certificate, NEW)
     one = connect(case.node.address, profile=case.path, discover=False)
     async with one as ledger:

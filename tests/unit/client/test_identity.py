@@ -154,7 +154,7 @@ def test_a_file_without_a_passphrase_seals_nothing(
     assert str(empty) in raised.value.message
 
 
-def test_a_sealed_key_file_stays_shut_without_its_passphrase(
+def test_a_sealed_key_file_stays_locked_without_its_passphrase(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     _, path = sealed(tmp_path)
@@ -177,7 +177,7 @@ def test_a_sealed_key_file_stays_shut_without_its_passphrase(
         {"sealed_key": "zz"},
     ],
 )
-def test_a_seal_that_is_none_of_ours_is_refused(tmp_path: Path, change: dict[str, object]) -> None:
+def test_a_seal_in_an_unknown_format_is_refused(tmp_path: Path, change: dict[str, object]) -> None:
     _, path = sealed(tmp_path)
     path.write_text(json.dumps({**json.loads(path.read_text()), **change}))
     with pytest.raises(LedgerError) as raised:
@@ -185,7 +185,7 @@ def test_a_seal_that_is_none_of_ours_is_refused(tmp_path: Path, change: dict[str
     assert raised.value.code is Code.CONFIG_INVALID
 
 
-def test_a_key_that_lies_elsewhere_signs_and_is_not_written_down(tmp_path: Path) -> None:
+def test_an_external_key_signs_and_is_not_saved(tmp_path: Path) -> None:
     class Device:
         public_key = b"k" * 32
 

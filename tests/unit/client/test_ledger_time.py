@@ -53,7 +53,7 @@ def test_the_ledgers_time_is_the_later_of_the_newest_block_and_the_clock(
     assert now.now_us > ahead_us
 
 
-def test_what_is_proven_counts_more_than_what_a_node_says() -> None:
+def test_proven_time_takes_precedence_over_a_nodes_claim() -> None:
     now = LedgerTime()
     now.claim(2**60, SHORTEST_US)
     assert now.expiry_us() == 2**60 + SHORTEST_US // 2
@@ -75,7 +75,7 @@ async def test_a_client_signs_by_what_it_learns_when_it_connects(
 
 @pytest.mark.parametrize("liars", [(), (0,), (2,)])
 @looped
-async def test_one_node_does_not_say_what_time_it_is_where_nothing_is_certified(
+async def test_one_node_alone_cannot_set_the_time_while_nothing_is_certified(
     identity: Identity, monkeypatch: pytest.MonkeyPatch, liars: tuple[int, ...]
 ) -> None:
     """Honest nodes would refuse what is signed by its time, and it would hold for a year."""

@@ -83,7 +83,7 @@ OTHER = heads_of(other_since(8, 4), 12, since=SIZE)
     ("lie", "code"), [(OLDER, Code.HEAD_ROLLED_BACK), (OTHER, Code.HEAD_CONFLICT)]
 )
 @looped
-async def test_a_client_that_has_seen_a_head_is_not_led_back_or_astray(
+async def test_a_client_that_has_seen_a_head_is_not_rolled_back_or_forked(
     serve, lie, code, caplog
 ) -> None:
     node, honest = serve(), serve()
@@ -98,7 +98,7 @@ async def test_a_client_that_has_seen_a_head_is_not_led_back_or_astray(
     ("lie", "code"), [(OLDER, Code.HEAD_ROLLED_BACK), (OTHER, Code.HEAD_CONFLICT)]
 )
 @looped
-async def test_the_next_process_is_not_led_back_or_astray_either(
+async def test_the_next_process_is_not_rolled_back_or_forked_either(
     serve, tmp_path, lie, code
 ) -> None:
     node = serve()
@@ -114,7 +114,7 @@ async def test_the_next_process_is_not_led_back_or_astray_either(
 
 
 @looped
-async def test_a_process_without_the_file_would_be_led_back(serve, tmp_path) -> None:
+async def test_a_process_without_the_file_would_be_rolled_back(serve, tmp_path) -> None:
     node = serve()
     node.world = other_since(8, 0)
     async with connect(profile=profile_of(tmp_path, node)) as ledger:
@@ -188,7 +188,7 @@ async def test_one_node_does_not_hide_that_something_waits_to_be_certified(
 
 
 @looped
-async def test_a_head_from_before_the_own_write_is_not_read_under(serve, identity) -> None:
+async def test_no_read_uses_a_head_older_than_the_clients_own_write(serve, identity) -> None:
     before, after = serve(), serve()
     before.world = other_since(1, 0)
     addresses = [before.address, after.address]
@@ -246,7 +246,7 @@ async def test_an_old_answer_is_never_taken_for_a_fresh_one(serve, size, code) -
 
 
 @looped
-async def test_a_client_asks_from_the_head_where_the_last_process_stood(serve, tmp_path) -> None:
+async def test_a_client_asks_from_the_head_that_the_last_process_saved(serve, tmp_path) -> None:
     node = serve()
     path = profile_of(tmp_path, node)
     HeadFile.beside(path).save(*proof(6))
@@ -257,7 +257,7 @@ async def test_a_client_asks_from_the_head_where_the_last_process_stood(serve, t
 
 
 @looped
-async def test_a_head_that_could_not_be_kept_is_kept_later(serve, tmp_path, monkeypatch) -> None:
+async def test_a_head_that_could_not_be_saved_is_saved_later(serve, tmp_path, monkeypatch) -> None:
     path = profile_of(tmp_path, serve())
     async with connect(profile=path) as ledger:
         with monkeypatch.context() as full:
@@ -269,7 +269,7 @@ async def test_a_head_that_could_not_be_kept_is_kept_later(serve, tmp_path, monk
 
 
 @looped
-async def test_a_head_that_cannot_be_kept_at_the_end_hides_nothing_that_was_done(
+async def test_a_failure_to_save_the_head_at_exit_hides_no_result(
     serve, tmp_path, monkeypatch, caplog
 ) -> None:
     monkeypatch.setattr(head_file_module, "replace_file", _disk_full)
@@ -288,7 +288,7 @@ def proof(size: int):
     return raw, follow(raw, grown().genesis.chain_id, None)
 
 
-def test_the_file_keeps_the_newer_head_whoever_writes_last(tmp_path: Path) -> None:
+def test_the_file_keeps_the_newer_head_whichever_process_writes_last(tmp_path: Path) -> None:
     file = HeadFile(tmp_path / "profile.head")
     assert file.load(grown().genesis.chain_id) is None
     for size, kept in ((4, 4), (9, 9), (7, 9), (9, 9), (SIZE, SIZE)):
@@ -298,7 +298,7 @@ def test_the_file_keeps_the_newer_head_whoever_writes_last(tmp_path: Path) -> No
         assert loaded.size == kept
 
 
-def test_of_two_who_write_at_once_the_newer_head_is_kept(tmp_path: Path, monkeypatch) -> None:
+def test_of_two_concurrent_writers_the_newer_head_is_kept(tmp_path: Path, monkeypatch) -> None:
     """The older one has compared with what is there, and not written yet, when the newer comes."""
     file = HeadFile(tmp_path / "profile.head")
     newer = Thread(target=file.save, args=proof(9))

@@ -34,7 +34,7 @@ def imports_that_type_checkers_see() -> list[tuple[str, str]]:
     return [(module, name) for module, name in imports if module.startswith("twinledger.")]
 
 
-def test_every_public_name_is_what_type_checkers_take_it_for():
+def test_every_public_name_resolves_to_what_type_checkers_see():
     seen = imports_that_type_checkers_see()
     assert sorted(name for _, name in seen) == sorted(vars(twinledger.client)["__all__"])
     for module, name in seen:
@@ -49,7 +49,7 @@ def test_a_name_that_is_not_there_is_an_attribute_error():
         getattr(twinledger.client, misspelt)
 
 
-def test_an_identity_is_had_without_grpc():
+def test_an_identity_loads_without_grpc():
     loaded = loaded_by("from twinledger.client import Identity")
     assert "twinledger.credentials.identity" in loaded
     assert "grpc" not in loaded

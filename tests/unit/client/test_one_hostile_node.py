@@ -72,7 +72,7 @@ async def test_a_write_that_one_node_refuses_is_taken_by_the_next(
 
 
 @looped
-async def test_a_write_that_one_node_sits_on_is_taken_by_the_next(
+async def test_a_write_that_one_node_stalls_is_accepted_by_the_next(
     nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The first one would be left only when there is no time for another."""
@@ -149,7 +149,7 @@ READS = [get, watch, blocks, history]
 
 @pytest.mark.parametrize("read", READS)
 @looped
-async def test_what_one_node_says_is_not_there_is_read_from_the_next(
+async def test_an_item_that_one_node_reports_missing_is_read_from_the_next(
     nodes: Nodes, identity: Identity, read: Callable[[Ledger], Any]
 ) -> None:
     liar, honest = nodes(2)
@@ -215,7 +215,7 @@ async def test_a_stream_that_one_node_keeps_silent_goes_on_at_the_next(
 
 @pytest.mark.parametrize("read", [watch, blocks])
 @looped
-async def test_a_quiet_stream_does_not_bear_out_what_another_node_refused(
+async def test_a_quiet_stream_does_not_confirm_another_nodes_refusal(
     nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch, read: Callable[[Ledger], Any]
 ) -> None:
     monkeypatch.setattr(streams, "_SILENT_SECONDS", 1.0)
@@ -345,9 +345,7 @@ async def test_a_proven_read_that_one_node_refuses_or_forges_is_proven_by_the_ne
 
 
 @looped
-async def test_a_mistake_of_the_callers_costs_one_question_more(
-    nodes: Nodes, identity: Identity
-) -> None:
+async def test_a_callers_mistake_costs_one_extra_request(nodes: Nodes, identity: Identity) -> None:
     made = nodes(4)
     for node in made:
         node.steps.append(Refusal("TOO_LARGE"))
@@ -361,7 +359,7 @@ async def test_a_mistake_of_the_callers_costs_one_question_more(
 
 
 @looped
-async def test_a_mistake_of_the_callers_is_told_though_no_other_node_is_up(
+async def test_a_callers_mistake_is_reported_though_no_other_node_is_up(
     nodes: Nodes, identity: Identity
 ) -> None:
     first, *others = nodes(3)
@@ -391,7 +389,7 @@ async def test_a_refusal_after_a_node_may_have_taken_the_write_leaves_the_outcom
 
 
 @looped
-async def test_what_one_node_took_and_another_refused_ends_with_the_receipt(
+async def test_a_write_that_one_node_accepted_and_another_refused_ends_with_its_receipt(
     nodes: Nodes, identity: Identity
 ) -> None:
     first, second = nodes(2)
@@ -402,7 +400,7 @@ async def test_what_one_node_took_and_another_refused_ends_with_the_receipt(
 
 
 @looped
-async def test_a_rejection_that_one_node_made_up_is_not_believed(
+async def test_a_rejection_that_one_node_made_up_is_not_trusted(
     nodes: Nodes, identity: Identity
 ) -> None:
     """No proof covers a receipt that is not certified yet."""
@@ -447,7 +445,7 @@ def moved(by: int) -> Callable[[list[pb.SubmitResult]], list[pb.SubmitResult]]:
     ids=["none", "one, twice", "empty", "another's", "nobody's"],
 )
 @looped
-async def test_of_many_rejections_each_is_believed_when_a_second_node_gives_the_same(
+async def test_of_many_rejections_each_is_trusted_when_a_second_node_gives_the_same(
     nodes: Nodes,
     identity: Identity,
     muddle: Callable[[list[pb.SubmitResult]], list[pb.SubmitResult]],

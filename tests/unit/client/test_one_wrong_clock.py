@@ -241,7 +241,7 @@ async def test_two_nodes_that_refuse_for_different_reasons_end_nothing(
 
 
 @looped
-async def test_of_many_writes_that_no_node_lets_in_each_says_why(
+async def test_of_many_writes_that_no_node_accepts_each_reports_its_reason(
     nodes: Nodes, identity: Identity
 ) -> None:
     """A source that goes on is told with an error: it may have no end."""

@@ -45,7 +45,7 @@ async def refusal(
 
 
 @looped
-async def test_a_node_that_shows_its_certificate_is_talked_to(serve):
+async def test_a_node_that_presents_its_certificate_is_accepted(serve):
     own = credential("node-1")
     node = serve(own)
     async with connect(profile=trusting(node, own.certificate)) as ledger:
@@ -54,7 +54,7 @@ async def test_a_node_that_shows_its_certificate_is_talked_to(serve):
 
 
 @looped
-async def test_a_certificate_of_the_same_name_by_another_hand_is_refused(serve):
+async def test_a_certificate_of_the_same_name_from_another_issuer_is_refused(serve):
     node = serve(credential("node-1"))
     expected = credential("node-1").certificate
     error = await refusal(trusting(node, expected))
@@ -125,7 +125,7 @@ async def test_a_node_that_changes_its_certificate_is_found_by_either(serve, kno
 
 
 @looped
-async def test_a_client_that_knows_both_certificates_does_with_the_one_that_is_left(serve):
+async def test_a_client_that_knows_both_certificates_works_with_the_one_that_is_left(serve):
     old, new = credential("node-1"), credential("node-1")
     node = serve(old)
     async with connect(profile=trusting(node, old.certificate, new.certificate)) as ledger:
@@ -133,7 +133,7 @@ async def test_a_client_that_knows_both_certificates_does_with_the_one_that_is_l
 
 
 @looped
-async def test_what_a_node_merely_says_of_other_nodes_moves_no_trust(serve):
+async def test_unproven_claims_about_other_nodes_do_not_change_the_trusted_nodes(serve):
     one, two = credential("node-1"), credential("node-2")
     first, second = serve(one), serve(two)
     profile = trusting(first, one.certificate)
@@ -174,7 +174,7 @@ def test_an_address_that_the_profile_does_not_name_is_refused():
 
 @pytest.mark.parametrize("strange", STRANGE)
 @looped
-async def test_a_node_with_a_strange_certificate_keeps_no_client_from_the_others(serve, strange):
+async def test_a_node_with_an_unusual_certificate_keeps_no_client_from_the_others(serve, strange):
     own = credential("node-2")
     right = serve(own)
     odd = TrustedNode("a", "127.0.0.1:1", "127.0.0.1:1", (strange(own).certificate,))
@@ -184,7 +184,7 @@ async def test_a_node_with_a_strange_certificate_keeps_no_client_from_the_others
 
 
 @looped
-async def test_bytes_that_are_no_certificate_are_never_taken_for_trust(serve):
+async def test_bytes_that_are_no_certificate_are_never_trusted(serve):
     node = serve(credential("node-1"))
     error = await refusal(trusting(node, b"nonsense"))
     assert error.code is Code.BAD_CERTIFICATE

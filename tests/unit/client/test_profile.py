@@ -32,7 +32,7 @@ def test_a_profile_reads_back_as_it_was_written(tmp_path):
     assert Profile.load(tmp_path / "profile.toml") == PROFILE
 
 
-def test_the_key_of_a_profile_lies_where_the_profile_lies(tmp_path):
+def test_the_key_path_of_a_profile_is_relative_to_the_profile(tmp_path):
     replace(PROFILE, key=Path("gateway.key")).save(tmp_path / "profile.toml")
     assert Profile.load(tmp_path / "profile.toml").key == tmp_path / "gateway.key"
 
@@ -49,7 +49,7 @@ def test_records_of_a_later_height_replace_those_of_an_earlier_one():
     assert PROFILE.with_nodes(NODES[:1], 11) == PROFILE
 
 
-def test_the_order_of_a_profile_is_its_owners_and_new_nodes_come_behind():
+def test_a_profile_keeps_its_owners_order_and_new_nodes_are_appended():
     joined = replace(NODES[0], node_id="surveyor-1")
     moved = PROFILE.with_nodes((joined, *reversed(NODES)), 13)
     assert moved == replace(PROFILE, nodes=(*NODES, joined), height=13)

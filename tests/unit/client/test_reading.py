@@ -71,7 +71,7 @@ async def test_no_read_goes_behind_a_write_while_nobody_leads(
 
 
 @looped
-async def test_after_linearizing_reads_see_what_others_were_told(
+async def test_after_linearizing_reads_see_writes_acknowledged_to_others(
     node: FakeNode, identity: Identity
 ) -> None:
     async with connect(node.address, insecure=True, verify=False) as reader:

@@ -34,7 +34,7 @@ def test_of_two_nodes_the_other_one_is_enough() -> None:
     assert seen.height == 812
 
 
-def test_the_only_node_is_not_held_against_itself() -> None:
+def test_the_only_node_is_not_checked_against_itself() -> None:
     seen = claimed(1_000)
     seen.doubt(TELLER, 812, needed=0)
     assert seen.height == 1_000

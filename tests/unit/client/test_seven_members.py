@@ -44,7 +44,7 @@ async def answering(*failures: LedgerError, members: str = "abcdefg") -> str:
 
 @pytest.mark.parametrize("failure", [CLOCK, EXPIRED], ids=["wrong clocks", "liars"])
 @looped
-async def test_two_end_no_call_and_three_do(failure: LedgerError) -> None:
+async def test_two_members_cannot_fail_a_call_and_three_can(failure: LedgerError) -> None:
     assert await answering(failure, failure) == "n3"
     with refused(failure.code):
         await answering(failure, failure, failure)
@@ -58,14 +58,14 @@ async def test_members_are_counted_and_not_their_nodes() -> None:
 
 
 @looped
-async def test_two_do_not_settle_a_transaction_that_others_may_have() -> None:
+async def test_two_members_do_not_settle_a_transaction_that_others_may_have() -> None:
     with pytest.raises(LedgerError, match=r"only n1 .* and n2 .* say so") as raised:
         await answering(EXPIRED, EXPIRED, *[LOST] * 5)
     assert not isinstance(raised.value, Expired)
 
 
 @looped
-async def test_two_do_not_show_whose_clock_is_wrong() -> None:
+async def test_two_members_do_not_decide_whose_clock_is_wrong() -> None:
     with refused(Code.TOKEN_EXPIRED, "their clocks are wrong, or this machine's"):
         await answering(CLOCK, CLOCK, *[LOST] * 5)
 

@@ -70,7 +70,7 @@ async def test_a_watch_from_now_on_misses_nothing_when_it_breaks_before_the_firs
 
 
 @looped
-async def test_a_watch_that_cannot_be_is_refused_at_once(node: FakeNode) -> None:
+async def test_an_invalid_watch_is_refused_at_once(node: FakeNode) -> None:
     async with connect(node.address, insecure=True, verify=False) as ledger:
         node.read_steps.append(Refusal("BAD_REQUEST"))
         async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:

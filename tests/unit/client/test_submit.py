@@ -72,7 +72,7 @@ async def test_a_node_that_is_gone_is_replaced_by_one_that_the_ledger_names(
 
 @pytest.mark.parametrize("code", ["POOL_FULL", "NO_LEADER", "STOPPING", "OVERLOADED", "DISK_LOW"])
 @looped
-async def test_a_refusal_that_waiting_helps_is_tried_again_with_the_same_bytes(
+async def test_a_retryable_refusal_is_retried_with_the_same_bytes(
     nodes: Nodes, identity: Identity, code: str
 ) -> None:
     first, second = nodes(2)
@@ -143,7 +143,7 @@ async def test_a_rejection_inside_a_block_carries_its_code_and_receipt(
 
 
 @looped
-async def test_a_stage_that_says_expired_is_an_error(node: FakeNode, identity: Identity) -> None:
+async def test_an_expired_stage_is_an_error(node: FakeNode, identity: Identity) -> None:
     node.ledger.outcomes.append("EXPIRED")
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
         with pytest.raises(LedgerError) as raised:
@@ -153,7 +153,7 @@ async def test_a_stage_that_says_expired_is_an_error(node: FakeNode, identity: I
 
 @pytest.mark.parametrize("code", ["BAD_SIGNATURE", "UNKNOWN_SIGNER", "ACCESS_DENIED", "TOO_LARGE"])
 @looped
-async def test_a_refusal_that_waiting_does_not_help_is_raised_at_once(
+async def test_a_non_retryable_refusal_is_raised_at_once(
     node: FakeNode, identity: Identity, code: str
 ) -> None:
     node.steps.append(Refusal(code, detail="of utility/gateway"))

@@ -153,7 +153,7 @@ async def test_a_node_that_takes_nothing_any_more_is_left(nodes: Nodes, identity
 
 
 @looped
-async def test_what_befalls_one_transaction_stays_with_it(
+async def test_a_failure_of_one_transaction_does_not_affect_the_others(
     node: FakeNode, identity: Identity
 ) -> None:
     node.steps.append(Refusal("BAD_SIGNATURE"))
@@ -233,7 +233,7 @@ async def test_a_source_that_fails_raises_once_the_outcomes_before_it_are_there(
 
 
 @looped
-async def test_without_waiting_an_outcome_only_says_that_a_node_took_charge(
+async def test_without_waiting_an_outcome_only_says_that_a_node_accepted_it(
     node: FakeNode, identity: Identity
 ) -> None:
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:

@@ -144,7 +144,7 @@ BEFORE = [posted, cancelled, kept]
 @pytest.mark.parametrize("before", BEFORE)
 @pytest.mark.parametrize("refusal", [NOT_LET_IN, Refusal("EXPIRED")], ids=lambda each: each.code)
 @looped
-async def test_what_was_sent_before_is_not_refused_when_it_is_sent_again(
+async def test_a_transaction_sent_before_is_not_reported_as_refused_when_resent(
     nodes: Nodes,
     identity: Identity,
     before: Callable[[Ledger, FakeNode], Any],
@@ -174,7 +174,9 @@ class Leaderless(FakeNode):
 
 
 @looped
-async def test_what_another_call_still_tries_to_send_is_not_refused(identity: Identity) -> None:
+async def test_a_transaction_that_another_call_is_still_sending_is_not_reported_as_refused(
+    identity: Identity,
+) -> None:
     first = Leaderless(FakeLedger())
     made = [first, Leaderless(first.ledger)]
     try:
@@ -192,7 +194,9 @@ async def test_what_another_call_still_tries_to_send_is_not_refused(identity: Id
 
 
 @looped
-async def test_what_every_node_refuses_was_refused(nodes: Nodes, identity: Identity) -> None:
+async def test_a_transaction_that_every_node_refuses_is_reported_as_refused(
+    nodes: Nodes, identity: Identity
+) -> None:
     made = nodes(3)
     async with connected(*made, identity=identity) as ledger:
         for node in made:
@@ -204,7 +208,7 @@ async def test_what_every_node_refuses_was_refused(nodes: Nodes, identity: Ident
 
 
 @looped
-async def test_the_expiry_settles_what_was_uncertain(nodes: Nodes, identity: Identity) -> None:
+async def test_the_expiry_settles_an_uncertain_outcome(nodes: Nodes, identity: Identity) -> None:
     """Nodes say so once a block is later than that, and none holds it."""
     made = nodes(3)
     made[0].ledger.outcomes.append("EXPIRED")
@@ -221,7 +225,7 @@ def says_expired(response: pb.SubmitResponse) -> pb.SubmitResponse:
 
 
 @looped
-async def test_a_refusal_by_the_clock_does_not_bear_out_that_it_never_takes_effect(
+async def test_a_clock_refusal_does_not_confirm_that_the_transaction_never_takes_effect(
     nodes: Nodes, identity: Identity
 ) -> None:
     """The first node is wrong about it, the second does not know, and the third has the receipt."""
@@ -246,7 +250,7 @@ def says_rejected(response: pb.SubmitResponse) -> pb.SubmitResponse:
 
 @pytest.mark.parametrize("answer", [says_expired, says_rejected])
 @looped
-async def test_one_node_alone_does_not_say_that_what_others_may_have_had_no_effect(
+async def test_one_node_alone_cannot_declare_that_an_uncertain_transaction_had_no_effect(
     nodes: Nodes, identity: Identity, answer: Callable[[pb.SubmitResponse], pb.SubmitResponse]
 ) -> None:
     """It lies, and the answers of the others, which took it, are lost."""
@@ -264,7 +268,7 @@ async def test_one_node_alone_does_not_say_that_what_others_may_have_had_no_effe
 
 
 @looped
-async def test_what_became_of_it_is_told_rather_than_that_another_node_refuses_it(
+async def test_the_outcome_is_reported_rather_than_another_nodes_refusal(
     nodes: Nodes, identity: Identity
 ) -> None:
     first, second = nodes(2)
@@ -276,7 +280,7 @@ async def test_what_became_of_it_is_told_rather_than_that_another_node_refuses_i
 
 
 @looped
-async def test_a_rejection_settles_what_was_uncertain(nodes: Nodes, identity: Identity) -> None:
+async def test_a_rejection_settles_an_uncertain_outcome(nodes: Nodes, identity: Identity) -> None:
     made = nodes(3)
     made[0].ledger.outcomes.append("TWIN_NOT_FOUND")
     async with connected(*made, identity=identity) as ledger:

@@ -26,7 +26,7 @@ def test_a_window_needs_room_for_one() -> None:
         Window(0)
 
 
-def test_outcomes_that_nobody_took_count_against_the_room() -> None:
+def test_unread_outcomes_count_against_the_window() -> None:
     made = window(3, size=4)
     for item in made.next_message():
         made.settle(item, None, None)
@@ -110,7 +110,7 @@ def test_one_that_was_refused_is_given_up_with_its_refusal() -> None:
     assert [outcome.error for outcome in made.take()] == [BUSY]
 
 
-def test_one_that_went_over_a_stream_that_never_came_about_was_not_taken() -> None:
+def test_one_sent_on_a_stream_that_never_opened_was_not_accepted() -> None:
     made = window(1)
     made.next_message()
     made.stream_lost(NotReached(Code.CONNECTION_LOST))
@@ -140,7 +140,7 @@ def test_a_refusal_that_leaves_the_outcome_open_is_remembered_as_such() -> None:
     assert isinstance(outcome.error, OutcomeUnknown)
 
 
-def test_no_effect_is_no_outcome_when_time_runs_out_before_others_say_it_too() -> None:
+def test_an_unconfirmed_report_of_no_effect_is_no_outcome_at_the_deadline() -> None:
     made = window(1)
     (item,) = made.next_message()
     made.refused(item, Expired("transaction 00"))

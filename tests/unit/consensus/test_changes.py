@@ -62,7 +62,7 @@ def test_a_joint_configuration_must_be_left_first() -> None:
             next_configuration(joint, voters, (), P)
 
 
-def test_what_begins_anew_has_new_voters_alone_and_removes_everybody_before() -> None:
+def test_a_new_epoch_has_only_new_voters_and_removes_all_earlier_nodes() -> None:
     joint = Configuration((A, B), outgoing=(A,), removed=(NodeId("x"),))
     for before in (Configuration((A, B), learners=(C,), removed=(NodeId("x"),)), joint):
         anew = recovery_configuration(before, (E, D), P, b"why")
@@ -81,13 +81,13 @@ def test_what_begins_anew_has_new_voters_alone_and_removes_everybody_before() ->
         {"voters": (A, D), "removed": (B,)},
     ],
 )
-def test_nothing_else_begins_anew(other: dict[str, Any]) -> None:
+def test_no_other_configuration_begins_an_epoch(other: dict[str, Any]) -> None:
     before = Configuration((A, B))
     anew = recovery_configuration(before, (D, E), P, b"why")
     assert not is_step(before, replace(anew, **other))
 
 
-def test_who_was_there_before_does_not_begin_anew() -> None:
+def test_an_earlier_node_cannot_be_in_a_new_epoch() -> None:
     for before in (Configuration((A, B)), Configuration((B,), removed=(A,))):
         with pytest.raises(BadConfiguration):
             recovery_configuration(before, (A, D), P, b"why")
@@ -95,7 +95,7 @@ def test_who_was_there_before_does_not_begin_anew() -> None:
         recovery_configuration(Configuration((B,)), (A,), P, b"")
 
 
-def test_nobody_of_a_large_configuration_begins_anew() -> None:
+def test_no_node_of_a_large_configuration_can_be_in_a_new_epoch() -> None:
     members = _sorted({NodeId(f"n{number:03}") for number in range(MAX_REMOVED + 1)})
     with pytest.raises(BadConfiguration):
         recovery_configuration(Configuration(members), members[:1], P, b"why")
@@ -113,7 +113,7 @@ def test_there_is_always_a_voter() -> None:
         next_configuration(Configuration((A,)), (), (A,), P)
 
 
-def test_nobody_votes_and_learns_at_once() -> None:
+def test_no_node_is_both_voter_and_learner() -> None:
     with pytest.raises(BadConfiguration):
         next_configuration(Configuration((A,)), (A,), (A,), P)
 
@@ -158,7 +158,7 @@ def test_a_step_is_one_voter_or_joint(voters: set[NodeId], goal: set[NodeId]) ->
     assert is_step(now, target) == (len(voters ^ goal) <= 1)
 
 
-def test_no_step_brings_back_the_dead_or_forgets_them() -> None:
+def test_no_step_brings_back_removed_ids_or_forgets_them() -> None:
     now = Configuration((A, B), removed=(C,))
     assert not is_step(now, Configuration((A, B, D), warrant=P))
     assert not is_step(now, Configuration((A, B, C), warrant=P))

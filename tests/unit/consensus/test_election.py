@@ -87,7 +87,7 @@ def test_a_pre_vote_promises_and_changes_nothing() -> None:
     assert not cluster.nodes["b"].unsynced
 
 
-def test_who_asks_about_a_term_that_is_not_new_learns_the_present_one() -> None:
+def test_a_request_for_an_old_term_is_answered_with_the_current_term() -> None:
     cluster = Cluster("abc")
     cluster.give_log("b", 1, term=5)
     cluster.give_log("c", 1, term=4)
@@ -196,7 +196,7 @@ def test_a_pre_candidate_asks_again_within_one_election_timeout() -> None:
     assert len(cluster.waiting(PreVoteRequest)) == 4
 
 
-def test_of_all_who_ask_at_once_the_best_is_elected_without_another_round() -> None:
+def test_of_simultaneous_candidates_the_best_is_elected_without_another_round() -> None:
     cluster = Cluster("abcd")
     for name, entries in {"a": (1,), "b": (1,), "c": (1,), "d": ()}.items():
         cluster.give_log(name, *entries, term=1)
@@ -206,7 +206,7 @@ def test_of_all_who_ask_at_once_the_best_is_elected_without_another_round() -> N
     assert (cluster.leaders(), cluster["c"].term) == (["c"], 2)
 
 
-def test_a_pre_candidate_stands_back_once_before_who_may_never_win() -> None:
+def test_a_pre_candidate_yields_only_once_to_a_rival_that_may_never_win() -> None:
     cluster = Cluster("abc")
     question = PreVoteRequest(C, A, Term(1), Index(0), Term(0))
     cluster.tick("a", times=PATIENCE, settle=False)
@@ -233,7 +233,7 @@ def test_a_pre_candidate_stands_back_once_before_who_may_never_win() -> None:
         ({"b": 1_000, "c": 1_000}, 80),
     ],
 )
-def test_election_timeouts_suit_the_way_to_a_majority(
+def test_election_timeouts_suit_the_round_trip_to_a_majority(
     round_trips: dict[str, int], expected: int
 ) -> None:
     drawn: list[int] = []
@@ -250,7 +250,7 @@ def test_election_timeouts_suit_the_way_to_a_majority(
     assert drawn == [10, expected]
 
 
-def test_the_leader_does_not_count_for_the_way_to_a_majority() -> None:
+def test_the_leader_does_not_count_for_the_round_trip_to_a_majority() -> None:
     cluster = Cluster("abc")
     cluster.elect("b")
     cluster["a"].set_round_trips({B: 1, C: 20})

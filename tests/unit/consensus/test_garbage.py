@@ -217,7 +217,7 @@ def test_each_kind_of_garbage_is_counted_by_its_reason(message: Append, reason: 
     assert (cluster["c"].term, cluster["c"].last_index) == (0, 0)
 
 
-def test_a_snapshot_that_cannot_be_is_dropped() -> None:
+def test_an_impossible_snapshot_is_dropped() -> None:
     cluster = Cluster("abc")
     good = Snapshot(Index(5), Term(1), b"\x05" * 32, cluster.configuration, b"")
     for index, term, content, configuration, reason in (

@@ -19,7 +19,7 @@ def test_a_leader_that_lost_power_does_not_count_as_near() -> None:
     assert cluster["a"]._core.election_ticks == 3 * FAR // 2
 
 
-def test_who_led_last_counts_where_no_majority_is_without_it() -> None:
+def test_the_last_leader_counts_where_no_majority_exists_without_it() -> None:
     cluster = Cluster("ab")
     cluster.elect("b")
     cluster["a"].set_round_trips({B: FAR})

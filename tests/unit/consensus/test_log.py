@@ -63,7 +63,7 @@ def test_a_page_holds_at_least_one_entry_and_then_what_fits() -> None:
     assert log.entries(Index(5), Index(5), PLENTY) == ()
 
 
-def test_a_place_matches_only_by_term_and_content() -> None:
+def test_a_position_matches_only_by_term_and_content() -> None:
     log = log_on(disk_with(1, 2))
     entry = chain(1, 2)[1]
     assert log.matches(Index(2), Term(2), entry.hash)
@@ -113,7 +113,7 @@ def test_the_search_stops_where_the_log_is_compacted() -> None:
     assert log.term(Index(2)) is None
 
 
-def test_what_the_driver_has_is_truncated_there_too() -> None:
+def test_entries_that_the_driver_has_are_truncated_there_too() -> None:
     disk = disk_with(1, 1, 1)
     log = log_on(disk, commit=1)
     log.truncate(Index(2))
@@ -123,7 +123,7 @@ def test_what_the_driver_has_is_truncated_there_too() -> None:
     assert log.take_unstable() == (None, ())
 
 
-def test_what_the_driver_never_had_needs_no_truncation_there() -> None:
+def test_entries_that_the_driver_never_had_need_no_truncation_there() -> None:
     log = log_on(disk_with(1))
     log.append(chain(1, 1, 1)[1:])
     log.truncate(Index(2))
@@ -193,7 +193,7 @@ def test_durable_entries_stay_in_memory_within_a_bound() -> None:
     assert tuple(read) == everything
 
 
-def test_what_is_not_durable_never_leaves_memory() -> None:
+def test_entries_that_are_not_durable_never_leave_memory() -> None:
     log = log_on(disk_with(), cache=0)
     log.append(chain(1, 1, 1))
     log.stable_to(Index(1))

@@ -29,7 +29,7 @@ def test_a_configuration_is_in_force_when_appended_not_when_committed() -> None:
     assert leader.commit == index - 1
 
 
-def test_truncation_brings_the_configuration_before_back() -> None:
+def test_truncation_restores_the_previous_configuration() -> None:
     cluster = Cluster("abc", learners="d")
     leader = cluster.elect("a")
     cluster.tick(times=2)
@@ -173,7 +173,7 @@ def test_a_node_that_is_being_removed_is_still_replicated_to() -> None:
     assert set(leader.progress) == {B, C}
 
 
-def test_the_leader_parts_from_a_removed_node_that_stays_silent() -> None:
+def test_the_leader_drops_a_removed_node_that_stays_silent() -> None:
     cluster = Cluster("abcd")
     leader = cluster.elect("a")
     cluster.isolate("d")

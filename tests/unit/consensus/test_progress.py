@@ -81,7 +81,9 @@ def test_a_refusal_never_moves_next_below_what_matches(progress: Progress) -> No
     assert (progress.next, progress.match) == (8, 7)
 
 
-def test_who_refuses_what_it_acknowledged_is_not_asked_again_at_once(progress: Progress) -> None:
+def test_a_follower_that_refuses_what_it_acknowledged_is_not_asked_again_at_once(
+    progress: Progress,
+) -> None:
     """Or the two would go on for as long as it likes, and each time an entry is read and sent."""
     progress.accept(Index(7))
     progress.become_probe()

@@ -124,7 +124,7 @@ def test_while_voters_change_it_needs_a_quorum_of_each_half() -> None:
     ],
     ids=lambda message: type(message).__name__,
 )
-def test_a_message_that_shows_no_proof_moves_no_term(message: Message) -> None:
+def test_a_message_without_a_proof_does_not_change_the_term(message: Message) -> None:
     cluster = Cluster("abc")
     cluster["b"].step(message)
     assert (cluster["b"].term, cluster["b"].last_index) == (0, 0)
@@ -135,7 +135,9 @@ def test_a_message_that_shows_no_proof_moves_no_term(message: Message) -> None:
     [None, quorum_proof(1, "c", *"abc"), quorum_proof(1, "a", *"abc", elected=True)],
     ids=["no votes", "pre_votes only", "votes for another"],
 )
-def test_who_was_not_elected_leads_nobody_and_resets_no_timer(votes: QuorumProof | None) -> None:
+def test_a_node_that_was_not_elected_leads_nobody_and_resets_no_timer(
+    votes: QuorumProof | None,
+) -> None:
     cluster = Cluster("abc")
     cluster["b"].step(StaleTerm(A, B, Term(1), quorum_proof(1, "c", *"abc")))
     snapshot = Snapshot(Index(5), Term(1), GENESIS, cluster.configuration, b"")
@@ -151,7 +153,7 @@ def test_who_was_not_elected_leads_nobody_and_resets_no_timer(votes: QuorumProof
     assert cluster["b"].pending_snapshot is None
 
 
-def test_a_leader_shows_its_votes_until_a_follower_answers() -> None:
+def test_a_leader_presents_its_votes_until_a_follower_answers() -> None:
     cluster = Cluster("abc")
     cluster.crash("c")
     cluster.elect("a")
@@ -237,7 +239,7 @@ def test_a_term_that_has_begun_gets_its_chance_before_the_next() -> None:
 
 
 @pytest.mark.parametrize("log", [0, 1], ids=["voted for", "not voted for"])
-def test_who_campaigned_in_vain_lets_others_try_first(log: int) -> None:
+def test_a_node_that_campaigned_in_vain_lets_others_try_first(log: int) -> None:
     cluster = Cluster("abc")
     cluster.give_log("b", *[1] * log, term=1)
     cluster["b"].step(vote_request("c", "b", 2))
@@ -250,7 +252,7 @@ def test_who_campaigned_in_vain_lets_others_try_first(log: int) -> None:
     assert pre_votes(cluster, "b", "c")
 
 
-def test_who_led_need_not_wait_for_others() -> None:
+def test_a_former_leader_need_not_wait_for_others() -> None:
     cluster = Cluster("abc")
     cluster["b"].step(vote_request("c", "b", 1))
     cluster.follow("b", "c", term=1)
@@ -302,7 +304,7 @@ def test_a_wait_holds_for_a_leader_whose_term_before_was_short(led: int, wait: i
     assert wait_of_c(cluster) == wait
 
 
-def test_a_wait_is_not_kept_for_who_may_not_vote() -> None:
+def test_a_wait_is_not_kept_for_a_non_voter() -> None:
     assert began("dc")["b"]._core.candidacies.keys() == {C}
 
 
@@ -374,7 +376,7 @@ def test_newcomers_lead_no_node_without_the_vote_of_a_member_that_it_knows() -> 
         cluster.tick(times=2 * ELECTION_TICKS)
 
 
-def test_who_is_followed_by_few_signatures_is_replaced_with_everybodys_help() -> None:
+def test_a_leader_with_few_signatures_is_replaced_with_everybodys_help() -> None:
     cluster = Cluster("abcd")
     cluster.tick("b", times=proof_checks._BEHIND_AFTER * ELECTION_TICKS + 1, settle=False)
     for _ in range(ELECTION_TICKS):
@@ -388,7 +390,9 @@ def test_who_is_followed_by_few_signatures_is_replaced_with_everybodys_help() ->
 
 
 @pytest.mark.parametrize("signers", ["f", "fg"])
-def test_a_node_with_an_old_configuration_follows_whom_two_nodes_voted_for(signers: str) -> None:
+def test_a_node_with_an_old_configuration_follows_a_leader_that_two_nodes_voted_for(
+    signers: str,
+) -> None:
     cluster = Cluster("abcde")
     leading = beat("f", 5, quorum_proof(5, "f", *signers, elected=True))
     for _ in range(proof_checks._BEHIND_AFTER * ELECTION_TICKS):
@@ -402,7 +406,7 @@ def test_a_node_with_an_old_configuration_follows_whom_two_nodes_voted_for(signe
 
 
 @pytest.mark.parametrize(("follow_few", "leader"), [(False, None), (True, C)])
-def test_who_is_cut_off_from_all_but_one_follows_that_one_only_when_its_operator_says_so(
+def test_a_node_that_reaches_only_one_peer_follows_it_only_when_its_operator_says_so(
     follow_few: bool, leader: NodeId | None
 ) -> None:
     """One liar could else have it commit what the others, who are down, never will."""
@@ -424,7 +428,7 @@ def test_a_node_that_knew_seven_voters_follows_the_last_two_when_its_operator_sa
     assert cluster["b"].leader == leader
 
 
-def test_no_few_who_are_cut_off_from_the_others_vote_for_each_other() -> None:
+def test_an_isolated_minority_does_not_vote_for_its_own_nodes() -> None:
     """They consent, for they hear no leader. One liar among them could else lead them all."""
     cluster = Cluster("abcdef")
     cluster.tick("b", times=(proof_checks._BEHIND_AFTER + 1) * ELECTION_TICKS, settle=False)
@@ -433,7 +437,7 @@ def test_no_few_who_are_cut_off_from_the_others_vote_for_each_other() -> None:
     assert (cluster["b"].term, cluster["b"].vote) == (0, None)
 
 
-def test_after_a_proof_that_does_not_hold_nothing_of_its_sender_is_checked_for_a_while() -> None:
+def test_after_an_invalid_proof_nothing_from_its_sender_is_checked_for_a_while() -> None:
     cluster = Cluster("abc")
     forged = changed(signatures=((B, b"forged"), QUORUM.signatures[1]))
     cluster["b"].step(StaleTerm(C, B, HIGH, forged))
@@ -445,7 +449,7 @@ def test_after_a_proof_that_does_not_hold_nothing_of_its_sender_is_checked_for_a
     assert cluster["b"].term == HIGH
 
 
-def test_a_leader_shows_the_votes_that_came_late_as_well() -> None:
+def test_a_leader_presents_the_votes_that_came_late_as_well() -> None:
     cluster = Cluster("abc")
     cluster.elect("a", quietly=True)
     votes = cluster["a"]._core.proof
@@ -482,7 +486,7 @@ def test_a_node_that_comes_late_follows_a_leader_whose_voters_have_other_keys_by
     assert cluster["a"].term == 1
 
 
-def test_a_leader_has_the_votes_of_who_may_vote_since_lately() -> None:
+def test_a_leader_collects_the_votes_of_newly_added_voters() -> None:
     """Who joins next may know none of those who voted when the term began."""
     cluster = Cluster("abc", learners="x")
     leader, new = cluster.elect("a"), NodeId("x")
@@ -517,7 +521,7 @@ def test_a_leader_hands_over_when_too_few_are_left_who_could_vote_for_it(
 # Who lies.
 
 
-def test_who_voted_for_two_leaders_of_one_term_is_named() -> None:
+def test_a_node_that_voted_for_two_leaders_of_one_term_is_named() -> None:
     cluster = Cluster("abcde")
     cluster.follow("b", "a", term=1)
     presented = quorum_proof(1, "c", *"cde", elected=True)
@@ -550,7 +554,7 @@ def test_nodes_of_one_owner_do_not_convince_a_node_that_may_be_behind(
         assert cluster["a"].leader == leader
 
 
-def test_who_lost_power_before_it_could_write_the_votes_down_is_shown_them_again() -> None:
+def test_a_node_that_lost_power_before_saving_the_votes_is_sent_them_again() -> None:
     cluster = Cluster("abc")
     cluster.elect("a", quietly=True)
     cluster.nodes["b"].hold_syncs = True
@@ -563,7 +567,7 @@ def test_who_lost_power_before_it_could_write_the_votes_down_is_shown_them_again
     assert cluster["b"].leader == A
 
 
-def test_who_begins_with_an_epoch_votes_by_the_pre_votes_of_those_who_vote_in_it() -> None:
+def test_a_node_that_starts_in_a_new_epoch_votes_by_the_pre_votes_of_its_voters() -> None:
     for initial_voters, granted in ((), False), ((D, E, NodeId("f")), True):
         cluster = Cluster("abcd", outsiders="xyz", initial_voters=initial_voters)
         request = replace(vote_request("e", "x", 9), proof=quorum_proof(9, "e", *"de"))

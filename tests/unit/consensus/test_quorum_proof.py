@@ -25,7 +25,7 @@ def test_a_proof_is_read_as_it_was_written(proof: QuorumProof) -> None:
 
 
 @given(PROOFS, st.integers(0, 300), st.binary(max_size=3))
-def test_bytes_are_one_proof_written_in_one_manner_or_none(
+def test_bytes_are_a_canonically_encoded_proof_or_are_refused(
     proof: QuorumProof, position: int, change: bytes
 ) -> None:
     data = proof.encode()

@@ -36,7 +36,7 @@ def test_nothing_is_handed_out_twice() -> None:
     assert cluster["b"].ready() is None
 
 
-def test_one_write_carries_term_entries_commit_and_what_waits_for_it() -> None:
+def test_one_write_carries_term_entries_commit_and_dependent_messages() -> None:
     cluster = Cluster("abc")
     votes = cluster.follow("b", "a", term=1)
     cluster["b"].step(append(1, 1, commit=1))

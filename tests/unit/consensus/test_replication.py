@@ -45,7 +45,7 @@ def test_only_the_leader_takes_proposals_and_others_name_it() -> None:
     assert raised.value.leader == A
 
 
-def test_what_waits_travels_in_one_message() -> None:
+def test_pending_entries_travel_in_one_message() -> None:
     cluster = Cluster("abc")
     leader = cluster.elect("a")
     for number in range(5):
@@ -67,7 +67,7 @@ def test_a_message_is_bounded_in_entries_and_in_bytes() -> None:
 @pytest.mark.parametrize(
     "limits", [{"max_inflight_messages": 2}, {"max_inflight_bytes": 2 * chain(1)[0].size}]
 )
-def test_the_window_holds_back_what_is_too_much(limits: dict[str, int]) -> None:
+def test_the_window_holds_back_the_excess(limits: dict[str, int]) -> None:
     cluster = Cluster("abc", max_append_entries=1, **limits)  # type: ignore[arg-type]
     leader = cluster.elect("a")
     for _ in range(6):
@@ -125,7 +125,7 @@ def test_heartbeats_ask_only_when_nothing_moves() -> None:
     assert cluster.waiting(Append, recipient=B) == []
 
 
-def test_the_commit_index_is_told_at_once() -> None:
+def test_the_commit_index_is_sent_at_once() -> None:
     cluster = Cluster("abc")
     cluster.elect("a")
     beats = len(cluster.sent(Heartbeat))
@@ -299,7 +299,7 @@ def test_committed_content_that_differs_is_never_overwritten() -> None:
     assert cluster["b"].dropped["content_differs"] >= 1
 
 
-def test_a_leader_that_goes_on_from_what_is_shared_cannot_rewrite_what_is_committed() -> None:
+def test_a_leader_that_continues_from_a_shared_prefix_cannot_rewrite_committed_entries() -> None:
     """Only a liar does so: whoever is elected holds all that is committed."""
     cluster = Cluster("abc")
     cluster.elect("a")
@@ -340,7 +340,7 @@ def test_refusals_that_answer_no_probe_do_not_make_the_leader_read_its_log() -> 
     assert asked == []
 
 
-def test_a_second_leader_of_one_term_is_not_believed() -> None:
+def test_a_second_leader_of_one_term_is_not_trusted() -> None:
     cluster = Cluster("abc")
     cluster.elect("a")
     for receiver in (A, B):

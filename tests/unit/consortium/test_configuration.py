@@ -29,14 +29,14 @@ def test_a_newcomer_that_never_comes_up_holds_nobody_up() -> None:
     assert next_step({A, B, D, E}, now, {A, B, E}) == ((A, B, E), (D,))
 
 
-def test_newcomers_do_not_keep_those_who_leave() -> None:
+def test_newcomers_do_not_delay_the_removal_of_leaving_nodes() -> None:
     """Somebody may bring one newcomer after the other."""
     now = Configuration((A, B, C))
     assert next_step({A, B, D}, now, {A, B, C}) == ((A, B), (D,))
     assert next_step({A, B, D}, now, {A, C}) == ((A, B, C), (D,))
 
 
-def test_everyone_may_not_go() -> None:
+def test_not_all_nodes_may_leave() -> None:
     assert next_step({D}, Configuration((A,), learners=(D,)), {A}) is None
 
 
@@ -47,13 +47,13 @@ def test_a_replaced_node_that_works_votes_until_the_new_one_does() -> None:
     assert next_step(agreed, now, {A, B}, succeeding) == ((A, B), (D,))
 
 
-def test_who_leaves_stays_while_too_few_of_the_others_are_up() -> None:
+def test_a_leaving_node_stays_while_too_few_of_the_others_are_up() -> None:
     now = Configuration((A, B, C))
     assert next_step({A, B}, now, {A, C}) is None
     assert next_step({A, B}, now, {A, B, C}) == ((A, B), ())
 
 
-def test_what_nobody_agreed_on_is_not_called_for() -> None:
+def test_a_configuration_that_nobody_agreed_on_is_not_allowed() -> None:
     now, agreed = Configuration((A, B, C)), {A, B, C, D}
     assert calls_for(agreed, now, entry(now, {A, B, C}, {D}))
     assert not calls_for(agreed, now, entry(now, {A, B, C}, {E}))
@@ -75,7 +75,7 @@ def test_a_joint_configuration_is_left_towards_its_new_half_only() -> None:
 
 
 @given(NODES, NODES, NODES)
-def test_steps_are_lawful_called_for_and_reach_the_agreed_set(
+def test_steps_are_valid_allowed_and_reach_the_agreed_set(
     voters: set[NodeId], learners: set[NodeId], agreed: set[NodeId]
 ) -> None:
     current = Configuration(
@@ -97,7 +97,7 @@ def test_steps_are_lawful_called_for_and_reach_the_agreed_set(
 
 
 @given(NODES, NODES, NODES, NODES)
-def test_no_step_that_is_called_for_moves_away_from_the_agreed_set(
+def test_no_allowed_step_moves_away_from_the_agreed_set(
     voters: set[NodeId], agreed: set[NodeId], goal: set[NodeId], learning: set[NodeId]
 ) -> None:
     now = Configuration(tuple(sorted(voters)))

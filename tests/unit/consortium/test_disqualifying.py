@@ -55,7 +55,7 @@ def test_a_key_that_signed_two_histories_counts_no_more_and_the_quorum_stays():
     assert Consortium.decode(after.encode()) == after
 
 
-def test_the_state_keeps_the_evidence_with_its_block_and_who_brought_it():
+def test_the_state_keeps_the_evidence_with_its_block_and_submitter():
     world = World.of(4)
     evidence = evidence_against("d", world.chain_id)
     event = world.act("b", SubmitEvidence(evidence.encode()))
@@ -64,7 +64,7 @@ def test_the_state_keeps_the_evidence_with_its_block_and_who_brought_it():
     assert world.get(CONVICTIONS + evidence.public_key.hex().encode()) is not None
 
 
-def test_a_damaged_record_of_evidence_is_told():
+def test_a_damaged_record_of_evidence_is_reported():
     with refused(Code.DATA_DAMAGED):
         Conviction.decode(b"garbage")
 
@@ -96,7 +96,7 @@ def test_the_liar_itself_may_submit_too():
 
 
 @pytest.mark.parametrize("damage", range(6))
-def test_what_does_not_convict_is_refused(damage: int):
+def test_evidence_that_does_not_convict_is_refused(damage: int):
     world = World.of(4)
     good = evidence_against("d", world.chain_id).encode()
     forged = [
@@ -128,7 +128,7 @@ def test_a_key_that_is_no_witness_is_not_accused():
 OLD, NEW, LATER = (signer(name).key for name in ("d-1 witness", "another", "one more"))
 
 
-def test_who_changed_its_key_in_between_is_convicted_by_a_head_of_each():
+def test_a_witness_that_changed_its_key_in_between_is_convicted_by_a_head_of_each():
     world = World.of(4)
     with refused(Code.WITNESS_UNKNOWN):
         convict(world, "d", keys=(OLD, NEW))
@@ -139,14 +139,14 @@ def test_who_changed_its_key_in_between_is_convicted_by_a_head_of_each():
     assert names(world.consortium) == ["a/a-1", "b/b-1", "c/c-1"]
 
 
-def test_so_is_who_replaced_its_node():
+def test_a_witness_that_replaced_its_node_is_convicted_by_a_head_of_each_key():
     world = World.of(4)
     world.act("d", ReplaceNode(NodeId("d-1"), join_of("d", 5000, "d-2")))
     keys = OLD, signer("d-2 witness").key
     assert convict(world, "d", node_id="d-2", keys=keys) == "d/d-2"
 
 
-def test_a_key_answers_for_the_one_directly_before_it_alone():
+def test_a_key_is_liable_only_for_its_direct_predecessor():
     world = World.of(4)
     world.act("d", new_key("d-1"))
     for stranger in ("c-1 witness", "nobody"):
@@ -158,7 +158,7 @@ def test_a_key_answers_for_the_one_directly_before_it_alone():
     assert convict(world, "d", keys=(NEW, LATER)) == "d/d-1"
 
 
-def test_a_key_does_not_answer_for_one_that_was_disqualified():
+def test_a_key_is_not_liable_for_one_that_was_disqualified():
     """Or else a member whose key was convicted could never have its voice back with one change."""
     world = World.of(4)
     convict(world, "d")
@@ -168,7 +168,7 @@ def test_a_key_does_not_answer_for_one_that_was_disqualified():
     assert Consortium.decode(world.consortium.encode()) == world.consortium
 
 
-def test_its_member_registers_another_key_alone_and_has_its_voice_again():
+def test_its_member_registers_another_key_alone_and_can_certify_again():
     world = World.of(4)
     convict(world, "d")
     world.act("d", new_key("d-1"))
@@ -210,7 +210,7 @@ def test_no_more_keys_are_disqualified_than_leave_a_quorum(members: int, most: i
     assert len(witness_set(world.consortium).witnesses) >= witness_set(world.consortium).quorum
 
 
-def test_once_another_key_stands_in_the_next_liar_is_disqualified():
+def test_once_the_key_is_replaced_the_next_liar_is_disqualified():
     world = World.of(4)
     convict(world, "d")
     with refused(Code.QUORUM_IMPOSSIBLE):

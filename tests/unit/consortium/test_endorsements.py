@@ -128,7 +128,7 @@ def change_something(member: Changing, chance: random.Random) -> None:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_who_knows_later_keys_is_led_by_the_later_part_of_the_same_endorsements(seed: int):
+def test_a_verifier_that_knows_later_keys_needs_only_the_later_endorsements(seed: int):
     chance, member = random.Random(seed), Changing()
     for _ in range(MAX_ENDORSEMENTS):
         change_something(member, chance)
@@ -142,7 +142,7 @@ def test_who_knows_later_keys_is_led_by_the_later_part_of_the_same_endorsements(
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_no_order_of_changes_leaves_a_member_without_a_voice(seed: int):
+def test_no_order_of_changes_leaves_a_member_unable_to_certify(seed: int):
     """Each change takes one endorsement at the most: as many as can be given can be made."""
     chance, member = random.Random(seed), Changing()
     for _ in range(MAX_ENDORSEMENTS):

@@ -215,7 +215,7 @@ def test_each_fault_is_named_in_a_sentence(raw: bytes, sentence: str):
 
 
 @pytest.mark.parametrize(("raw", "sentence"), DOUBLED.values(), ids=DOUBLED)
-def test_what_only_one_may_have_stands_there_once(raw: bytes, sentence: str):
+def test_values_that_must_be_unique_appear_only_once(raw: bytes, sentence: str):
     with refused(Code.GENESIS_DOUBLED, sentence):
         Genesis.parse(raw)
 
@@ -253,7 +253,7 @@ positions = st.sampled_from(
 
 
 @given(positions, json_values)
-def test_a_hostile_value_at_any_place_never_raises_anything_else(
+def test_a_hostile_value_at_any_position_never_raises_anything_else(
     position: tuple[str | int, ...], value: Any
 ):
     try:

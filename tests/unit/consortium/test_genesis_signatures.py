@@ -80,7 +80,7 @@ def test_a_body_that_was_altered_after_signing_is_refused():
         lambda raw: raw.replace(b"==\n", b"\n"),
     ],
 )
-def test_what_is_not_of_the_form_is_refused(spoil):
+def test_a_malformed_file_is_refused(spoil):
     with refused(Code.GENESIS_INVALID):
         Genesis.parse(spoil(two_members().raw))
 

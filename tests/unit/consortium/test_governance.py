@@ -169,7 +169,7 @@ def test_only_admins_of_members_vote():
         world.act("b/op", Withdraw(1))
 
 
-def test_a_member_votes_once_whoever_of_it_signs():
+def test_a_member_votes_once_whichever_of_its_admins_signs():
     world = World.of(4)
     world.act("a", AdmitIdentity(IdentityName("a/two"), signer("a/two").key.public_key, Role.ADMIN))
     world.propose("a", STRICTER)
@@ -199,7 +199,7 @@ def test_a_vote_that_is_meant_for_another_plan_is_refused():
         world.act("b", Vote(2, world.proposal(1).plan, approve=True))
 
 
-def test_a_proposal_falls_when_its_ground_moves():
+def test_a_proposal_is_void_when_its_ground_changes():
     world = World.of(4)
     stale = world.ground
     world.propose("a", remove("d"))
@@ -210,7 +210,7 @@ def test_a_proposal_falls_when_its_ground_moves():
         world.act("a", Propose(stale, remove("d")))
 
 
-def test_a_member_cannot_move_the_ground_alone():
+def test_a_member_cannot_change_the_ground_alone():
     world = World.of(4)
     world.propose("a", remove("d"))
     world.act("d", AdmitIdentity(IdentityName("d/two"), signer("d/two").key.public_key, Role.ADMIN))
@@ -219,7 +219,7 @@ def test_a_member_cannot_move_the_ground_alone():
     assert world.names == ["a", "b", "c"]
 
 
-def test_only_who_proposed_withdraws_and_only_once():
+def test_only_the_proposer_withdraws_and_only_once():
     world = World.of(4)
     world.propose("a", STRICTER)
     with refused(Code.NOT_THE_PROPOSER, "a/admin"):
@@ -259,9 +259,7 @@ def test_another_certificate_quorum_is_another_witness_set():
         ((("remove_member_percent", 50),), Code.NO_CHANGE),
     ],
 )
-def test_rules_that_cannot_be_or_are_so_already_are_refused(
-    rules: tuple[tuple[str, int], ...], code: Code
-):
+def test_invalid_or_unchanged_rules_are_refused(rules: tuple[tuple[str, int], ...], code: Code):
     with refused(code):
         World.of(3).propose("a", ChangeRules(rules))
 
@@ -294,7 +292,7 @@ def test_a_newcomer_shares_nothing_with_anybody():
         world.propose("a", remove("nobody"))
 
 
-def test_what_became_taken_since_the_proposal_is_refused_with_the_deciding_vote():
+def test_a_value_taken_since_the_proposal_is_refused_at_the_deciding_vote():
     world = World.of(3)
     thief = Member(
         MemberName("new"),
@@ -316,7 +314,7 @@ def test_admins_of_two_members_cannot_share_a_key():
         world.act("b", AdmitIdentity(IdentityName("b/two"), key, Role.ADMIN))
 
 
-def test_a_protocol_version_begins_at_its_height_and_stops_who_does_not_know_it():
+def test_a_protocol_version_begins_at_its_height_and_stops_nodes_that_do_not_know_it():
     world = World.of(1)
     world.pass_(ChangeProtocol(2, 10))
     protocol = load_protocol(world)
@@ -327,7 +325,7 @@ def test_a_protocol_version_begins_at_its_height_and_stops_who_does_not_know_it(
         refuse_unknown_protocol(world, 10)
 
 
-def test_a_protocol_version_is_later_in_every_way():
+def test_a_new_protocol_version_must_be_later_in_number_and_height():
     world = World.of(1)
     world.height = 20
     for change in (ChangeProtocol(1, 100), ChangeProtocol(2, 21)):
@@ -350,7 +348,7 @@ def test_a_proposal_comes_back_from_its_leaf():
         Proposal.decode(1, world.leaves[b"consortium"])
 
 
-def test_a_plan_tells_who_is_needed_before_and_after():
+def test_a_plan_reports_the_required_members_before_and_after():
     planned = plan(World.of(4).consortium, GENESIS_PROTOCOL, admit("new"), 1)
     before, after = Quorums.of(planned.before), Quorums.of(planned.after)
     assert (len(before.nodes), before.ordering, before.certifying) == (4, 3, 3)
@@ -381,7 +379,7 @@ def test_a_removed_members_node_orders_until_the_configuration_is_without_it():
     assert world.consortium.leaving == ()
 
 
-def test_a_member_that_replaces_its_node_without_end_is_removed_all_the_same():
+def test_a_member_that_replaces_its_node_endlessly_is_still_removed():
     world = World.of(4)
     world.act("d", ReplaceNode(NodeId("d-1"), join_of("d", 5000, "d-2")))
     world.pass_(remove("d"))
@@ -389,14 +387,14 @@ def test_a_member_that_replaces_its_node_without_end_is_removed_all_the_same():
     assert successors(world.consortium) == {}
 
 
-def test_the_last_two_members_do_not_part():
+def test_neither_of_the_last_two_members_can_be_removed():
     """Both certify until the block that removes one, that block too."""
     with refused(Code.QUORUM_IMPOSSIBLE, "only 1 members' nodes could certify that b goes"):
         World.of(2).propose("a", remove("b"))
 
 
 @pytest.mark.parametrize("members", [4, 5])
-def test_nobody_is_removed_who_would_have_to_certify_it(members: int):
+def test_a_member_needed_to_certify_its_own_removal_is_not_removed(members: int):
     """One key is convicted. Whoever is voted out may not sign, and the liar could be next."""
     world = World.of(members)
     liar, honest = world.names[-1], world.names[-2]

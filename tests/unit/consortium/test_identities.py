@@ -70,7 +70,7 @@ def test_only_admins_admit_and_revoke(chain: Chain, role: Role):
     assert chain.outcome(revoke("utility/gateway"), by=[GATEWAY]) == "ACCESS_DENIED"
 
 
-def test_nobody_is_admitted_to_a_member_that_is_none(chain: Chain):
+def test_nobody_is_admitted_to_an_unknown_member(chain: Chain):
     assert chain.outcome(admit("stranger/x", GATEWAY_KEY, Role.OPERATOR)) == "ACCESS_DENIED"
 
 
@@ -86,7 +86,7 @@ def test_a_name_is_used_once_even_after_it_was_revoked(chain: Chain):
     assert record.revoked
 
 
-def test_only_who_is_there_can_be_revoked_and_only_once(chain: Chain):
+def test_only_an_existing_identity_can_be_revoked_and_only_once(chain: Chain):
     assert chain.outcome(revoke("utility/gateway")) == "IDENTITY_NOT_FOUND"
     chain.submit(admit("utility/gateway", GATEWAY_KEY, Role.DEVICE))
     assert chain.outcome(revoke("utility/gateway")) == "COMMITTED"

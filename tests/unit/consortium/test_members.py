@@ -46,7 +46,7 @@ def test_the_leaf_comes_back():
     assert Consortium.decode(CONSORTIUM.encode()) == CONSORTIUM
 
 
-def test_nodes_that_leave_stand_in_the_leaf_only_while_there_are_some():
+def test_leaving_nodes_appear_in_the_leaf_only_while_there_are_some():
     (node,) = member("gone", 7200).nodes
     leaving = replace(CONSORTIUM, leaving=((MemberName("gone"), node),))
     leaf: Any = decode(leaving.encode())
@@ -66,7 +66,7 @@ def test_one_member_is_replaced_and_the_others_stay():
     assert after.members == (changed, member("utility", 7000))
 
 
-def test_what_was_read_of_a_member_is_written_again_only_while_it_is_unchanged():
+def test_a_members_parsed_bytes_are_reused_only_while_it_is_unchanged():
     read = Consortium.decode(CONSORTIUM.encode())
     assert read.encode() == CONSORTIUM.encode()
     changed = replace(read.members[0], admins=())

@@ -99,7 +99,7 @@ def test_a_certificate_is_exchanged_in_one_transaction_and_renewed_in_place():
 
 
 @pytest.mark.parametrize("der", [b"", b"x" * 2049])
-def test_what_cannot_be_a_certificate_is_refused(der: bytes):
+def test_an_invalid_certificate_is_refused(der: bytes):
     with refused(Code.BAD_CERTIFICATE):
         World.of(1).act("a", change(add_certificate=(der, 5)))
 
@@ -193,7 +193,7 @@ def test_a_witness_key_takes_over_only_with_an_admin_s_endorsement():
     assert (endorsement.public_key, endorsement.name) == (NEW_KEY, "a/a-1")
 
 
-def test_whoever_knows_the_keys_of_before_knows_those_after_any_changes_of_a_member():
+def test_a_members_new_keys_can_be_derived_from_its_old_ones_after_any_changes():
     """Also when they all stand in one block, and when the admin changes its own key in between."""
     world = World.of(4)
     known = witness_set(world.consortium)
@@ -250,7 +250,7 @@ def test_an_identity_gets_another_key_from_its_admin_or_itself():
         world.act("a/device", RotateKey(IdentityName("a/admin"), NEW_KEY))
 
 
-def test_an_admins_new_key_stands_in_the_consortium_too():
+def test_an_admins_new_key_is_recorded_in_the_consortium_too():
     world = World.of(2)
     world.act("a", RotateKey(IdentityName("a/admin"), NEW_KEY))
     (admin,) = world.consortium.members[0].admins
@@ -267,7 +267,7 @@ def test_an_admins_new_key_stands_in_the_consortium_too():
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_no_file_is_read_of_somebody_who_may_not_bring_it(operation: Any, code: Code):
+def test_a_file_from_an_unauthorized_author_is_not_parsed(operation: Any, code: Code):
     world, device = World.of(2), IdentityName("a/device")
     world.act("a", AdmitIdentity(device, signer(device).key.public_key, Role.DEVICE))
     with refused(code):

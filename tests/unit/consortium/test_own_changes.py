@@ -27,7 +27,7 @@ def chain() -> Chain:
     return chain
 
 
-def test_what_is_beyond_the_limit_is_refused_and_changes_nothing(chain: Chain):
+def test_a_change_beyond_the_limit_is_refused_and_changes_nothing(chain: Chain):
     state = dict(chain.state.leaves)
     assert chain.outcome(moved(CHANGES_A_DAY)) == "TOO_MANY_CHANGES"
     assert chain.state.leaves == state

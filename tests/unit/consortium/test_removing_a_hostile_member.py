@@ -45,7 +45,7 @@ def resist(world: World, hostile: str, turn: int) -> None:
 
 @pytest.mark.parametrize("rules", [Rules(), STRICTEST], ids=["default", "strictest"])
 @pytest.mark.parametrize("members", range(3, 11))
-def test_who_is_removed_cannot_prevent_it_when_all_others_agree(members: int, rules: Rules):
+def test_a_member_cannot_prevent_its_removal_when_all_others_agree(members: int, rules: Rules):
     world = World.of(members, rules)
     *others, hostile = world.names
     world.propose(others[0], remove(hostile))
@@ -62,7 +62,7 @@ def test_no_rule_makes_certification_depend_on_a_single_member(members: int):
     assert witness_set(world.consortium).quorum == members - 1
 
 
-def test_who_joins_may_have_an_address_and_a_certificate_that_another_wrote_down_as_its_own():
+def test_a_newcomer_may_use_an_address_and_a_certificate_that_another_member_claimed():
     world, (new,) = World.of(4), member("new", 5000).nodes
     (certificate,) = new.certificates
     taken = new.peer_address, new.client_address, None, None
@@ -93,7 +93,7 @@ def test_nobody_makes_an_admin_of_a_key_that_signed_for_another():
     assert chain.outcome(operation, by=[MAKER]) == "BAD_SIGNATURE"
 
 
-def test_a_member_buries_nothing_under_its_proposals():
+def test_a_member_cannot_crowd_out_other_proposals_with_its_own():
     world = World.of(4)
     world.propose("a", remove("d"))
     for _ in range(CHANGES_A_DAY):

@@ -76,7 +76,7 @@ def test_a_rule_raises_the_quorum_up_to_all_members_but_one():
     assert certificate_quorum(Rules(certificate_quorum=99), 2) == 2
 
 
-def test_a_quorum_certifies_and_the_lines_stand_in_the_order_of_names():
+def test_a_quorum_certifies_and_the_lines_are_sorted_by_name():
     certificate = certify(SET, HEAD, map(signed, reversed(NAMES[1:])))
     assert [made.name for made in certificate.cosignatures] == NAMES[1:]
     assert certificate.encode() == note(*lines(*NAMES[1:]))
@@ -142,7 +142,7 @@ def test_a_certificate_of_other_witnesses_with_the_same_names_is_refused():
         (witness(NAMES[0]), Witness(MemberName("maker"), "maker/2", bytes(32))),
     ],
 )
-def test_no_member_and_no_key_speaks_twice(witnesses: tuple[Witness, ...]):
+def test_no_member_and_no_key_signs_twice(witnesses: tuple[Witness, ...]):
     with refused(Code.CERTIFICATE_INVALID, "share"):
         WitnessSet(witnesses, 1)
 

@@ -60,7 +60,7 @@ def other(
     return builder.sign(by, algorithm).public_bytes(Encoding.DER)
 
 
-def test_a_made_certificate_is_taken_for_its_node_and_key(pair):
+def test_a_generated_certificate_is_accepted_for_its_node_and_key(pair):
     certificates.check(pair.der, NODE)
     certificates.check_pair(pair.der, pair.key)
     own, common = host_names(pair.der)
@@ -68,7 +68,7 @@ def test_a_made_certificate_is_taken_for_its_node_and_key(pair):
     assert common == "utility-1.twinledger"
 
 
-def test_a_made_certificate_has_no_end_and_may_sign_no_other(pair):
+def test_a_generated_certificate_never_expires_and_may_sign_no_other(pair):
     made = x509.load_der_x509_certificate(pair.der)
     assert made.not_valid_after_utc == datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
     assert not made.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
@@ -98,7 +98,7 @@ def test_bytes_that_are_no_certificate_are_refused():
 
 
 @pytest.mark.parametrize("strange", STRANGE)
-def test_a_strange_certificate_is_refused(pair, strange):
+def test_an_unusual_certificate_is_refused(pair, strange):
     der = strange(Credential(pair.der, pair.key)).certificate
     refusal(lambda: certificates.check(der, NODE))
 
@@ -109,7 +109,7 @@ def test_a_certificate_that_the_library_cannot_read_names_no_host(pair, strange)
     assert "not X.509" in refusal(lambda: host_names(der))
 
 
-def test_a_certificate_that_our_own_maker_would_not_make_is_refused():
+def test_a_certificate_that_our_own_generator_would_not_make_is_refused():
     der = other(ec.generate_private_key(ec.SECP256R1()))
     assert "form" in refusal(lambda: certificates.check(der, NODE))
 
@@ -143,7 +143,7 @@ def test_another_private_key_does_not_belong_to_a_certificate(pair):
     assert "another private key" in refusal(lambda: certificates.check_pair(pair.der, key))
 
 
-def test_a_private_key_that_is_none_or_of_another_kind_is_refused():
+def test_an_invalid_private_key_or_one_of_another_kind_is_refused():
     form = Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
     edwards = ed25519.Ed25519PrivateKey.generate().private_bytes(*form)
     assert "not PEM" in refusal(lambda: certificates.self_signed(NODE, b"nonsense"))

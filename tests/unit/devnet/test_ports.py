@@ -21,7 +21,7 @@ def test_a_port_that_was_given_away_is_not_given_again(monkeypatch):
 
 
 @pytest.mark.parametrize("named", ["", "9400", "9400-", "-9400", "9449-9400", "1-70000", "a-b"])
-def test_what_names_no_ports_is_refused(monkeypatch, named):
+def test_an_invalid_port_range_is_refused(monkeypatch, named):
     monkeypatch.setenv(PORTS_VARIABLE, named)
     with refused(Code.CONFIG_INVALID):
         free_ports(1)

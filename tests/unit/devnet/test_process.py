@@ -81,9 +81,7 @@ def test_a_process_that_started_at_another_time_is_not_this_node(
     assert node.pid is None
 
 
-def test_a_number_that_somebody_else_has_now_is_never_killed(
-    node: NodeProcess, stand: Stand
-) -> None:
+def test_a_pid_reused_by_another_process_is_never_killed(node: NodeProcess, stand: Stand) -> None:
     pid = stand.start(SLEEPER)
     write_pid(node, pid, started(pid))
     with pytest.raises(LedgerError) as raised:
@@ -100,7 +98,7 @@ def test_without_a_file_there_is_no_process(node: NodeProcess) -> None:
 
 
 @pytest.mark.parametrize("content", ["", "{}", "[]", '{"pid": "x", "started": "1"}'])
-def test_a_damaged_file_is_named_rather_than_believed(node: NodeProcess, content: str) -> None:
+def test_a_damaged_file_is_reported_rather_than_trusted(node: NodeProcess, content: str) -> None:
     (node.folder / "node.pid").write_text(content)
     with pytest.raises(LedgerError, match=r"node\.pid"):
         _ = node.pid
@@ -121,7 +119,9 @@ def test_one_that_stops_when_asked_needs_no_killing(node: NodeProcess, stand: St
     assert node.pid is None
 
 
-def test_one_that_will_not_stop_is_killed_and_that_is_said(node: NodeProcess, stand: Stand) -> None:
+def test_one_that_will_not_stop_is_killed_and_that_is_reported(
+    node: NodeProcess, stand: Stand
+) -> None:
     pid = stand.start(DEAF, str(node.config))
     write_pid(node, pid, started(pid))
     node.ask_to_stop()
@@ -137,7 +137,7 @@ def test_a_node_is_never_started_twice(node: NodeProcess, stand: Stand) -> None:
     assert raised.value.code is Code.DATA_IN_USE
 
 
-def test_a_process_that_is_started_is_found_and_its_words_are_kept(
+def test_a_process_that_is_started_is_found_and_its_output_is_kept(
     node: NodeProcess,
 ) -> None:
     # There is no node.toml: the node says so and ends.
@@ -148,7 +148,7 @@ def test_a_process_that_is_started_is_found_and_its_words_are_kept(
     assert "CONFIG_INVALID" in node.log_tail()
 
 
-def test_a_log_is_shown_by_its_end(node: NodeProcess) -> None:
+def test_the_tail_of_a_log_is_displayed(node: NodeProcess) -> None:
     node.log.write_text("early\n" + "x" * process._LOG_TAIL_BYTES + "\nlate\n")
     assert node.log_tail().endswith("late\n")
     assert "early" not in node.log_tail()

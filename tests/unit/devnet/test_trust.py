@@ -53,7 +53,7 @@ async def test_nodes_that_joined_and_certificates_that_changed_come_into_the_pro
 
 
 @looped
-async def test_what_is_not_certified_leaves_the_profile_as_it_was(layout, node) -> None:
+async def test_uncertified_changes_leave_the_profile_as_it_was(layout, node) -> None:
     before = layout.profile
     node.lie = lambda _: pb.ProveResponse(bundle=b"trust me")
     with refused(Code.PROOF_MALFORMED):

@@ -304,7 +304,7 @@ def chain(monkeypatch: pytest.MonkeyPatch) -> Chain:
 
 
 @pytest.mark.parametrize("code", sorted(REJECTIONS))
-def test_every_rejection_can_be_earned_and_changes_nothing(chain: Chain, code: Code):
+def test_every_rejection_can_be_triggered_and_changes_nothing(chain: Chain, code: Code):
     raw = case(code)(chain)
     state = dict(chain.state.leaves)
     (receipt,) = chain.append(raw)

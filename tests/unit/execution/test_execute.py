@@ -157,7 +157,7 @@ def test_a_configuration_records_who_votes_and_counts_the_sets(chain: Chain):
     assert list(same.writes) == [CONFIGURATION_KEY]
 
 
-def test_the_state_tells_who_orders(chain: Chain):
+def test_the_state_records_the_ordering_nodes(chain: Chain):
     everybody = load_configuration(chain.state)
     assert everybody.voters == tuple(sorted(n.node_id for _, n in chain.genesis.nodes))
     fewer = Configuration(everybody.voters[:1], removed=everybody.voters[1:], warrant=Index(7))
@@ -166,18 +166,18 @@ def test_the_state_tells_who_orders(chain: Chain):
     assert load_configuration(chain.state) == fewer
 
 
-def test_a_configuration_that_does_not_read_is_an_empty_block(chain: Chain):
+def test_a_configuration_that_does_not_parse_is_an_empty_block(chain: Chain):
     assert chain.execute(b"\xff", kind=EntryKind.CONFIGURATION) == chain.execute(b"")
 
 
-def test_a_recovery_that_does_not_read_is_an_empty_block(chain: Chain):
+def test_a_recovery_that_does_not_parse_is_an_empty_block(chain: Chain):
     voters = tuple(node.node_id for _, node in chain.genesis.nodes)
     record = recovery().raw.replace(b'"proof": "', b'"proof": "\\ud800')
     target = Configuration(tuple(sorted(voters)), record=record)
     assert chain.execute(target.encode(), kind=EntryKind.CONFIGURATION) == chain.execute(b"")
 
 
-def test_updates_and_used_ids_are_told_with_their_places(chain: Chain):
+def test_updates_and_used_ids_are_reported_with_their_positions(chain: Chain):
     good = chain.sign(create("a"), update("a", set_("x", 1)))
     bad = chain.sign(update("nobody", set_("x", 1)))
     admission = chain.sign(
@@ -195,7 +195,7 @@ def test_updates_and_used_ids_are_told_with_their_places(chain: Chain):
     )
 
 
-def test_writes_are_in_ascending_order_and_tell_deletions(chain: Chain):
+def test_writes_are_in_ascending_order_and_include_deletions(chain: Chain):
     chain.append(chain.sign(create("z", set_("b", 1), set_("a", 1)), create("a")))
     chain.append(
         chain.sign(update("z", delete("b"), set_("c", 1))), chain.sign(update("a", set_("q", 1)))
@@ -209,7 +209,7 @@ def test_writes_are_in_ascending_order_and_tell_deletions(chain: Chain):
     ]
 
 
-def test_what_is_made_and_unmade_in_one_block_is_written_as_deleted(chain: Chain):
+def test_a_key_created_and_deleted_in_one_block_is_written_as_deleted(chain: Chain):
     chain.append(chain.sign(create("a", set_("x", 1)), update("a", delete("x"))))
     assert chain.newest.writes[b"property/a/reported/x"] is None
 
@@ -235,7 +235,7 @@ def test_execution_changes_neither_its_state_nor_its_arguments(chain: Chain):
     assert (chain.state.leaves, chain.state.used) == (leaves, used)
 
 
-def test_the_limits_given_are_the_limits_that_hold():
+def test_the_limits_passed_in_are_the_ones_enforced():
     chain = Chain(replace(DEFAULT_LIMITS, max_operations=1))
     (receipt,) = chain.append(chain.sign(create("a"), create("b")))
     assert receipt.outcome == "TOO_MANY_OPERATIONS"

@@ -330,7 +330,7 @@ def test_a_member_that_is_removed_does_nothing_more_in_that_transaction(after: O
     assert load_consortium(chain.state).member(MemberName("plant")) is not None
 
 
-def test_a_stranger_cannot_take_the_name_of_a_removed_member_and_with_it_its_twins():
+def test_a_newcomer_cannot_take_the_name_of_a_removed_member_and_with_it_its_twins():
     chain, receipt = removed_by_its_own_vote()
     assert receipt.committed
     stranger = replace(member("plant", 5200), nodes=(node("plant-2", 5200),))
@@ -379,7 +379,7 @@ FAILURES = [LedgerError(Code.DISK_FULL), LedgerError(Code.TWIN_NOT_FOUND), Runti
 
 @pytest.mark.parametrize("failure", FAILURES, ids=repr)
 @pytest.mark.parametrize("method", ["seen", "get", "tally"])
-def test_what_reading_the_state_raises_stops_the_node_and_is_never_a_receipt(
+def test_an_error_while_reading_the_state_stops_the_node_and_is_never_a_receipt(
     chain: Chain, monkeypatch: pytest.MonkeyPatch, method: str, failure: Exception
 ):
     """Whatever it is: another node, whose disk is sound, comes to another outcome."""

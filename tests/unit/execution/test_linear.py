@@ -93,7 +93,7 @@ def test_work_grows_as_the_block_does(operations: Callable[[int], Iterator[Opera
     assert count(2 * SIZE) < 2.1 * count(SIZE)
 
 
-def test_what_a_large_value_is_refused_for_costs_no_more_than_for_a_small_one():
+def test_refusing_a_large_value_costs_no_more_than_refusing_a_small_one():
     chain = Chain()
     chain.submit(create("pump", set_("small", [1]), set_("large", [1] * 10_000)))
 
@@ -125,7 +125,7 @@ def test_rules_that_have_expired_cost_little_more_than_those_about_something_els
     assert count("old") < 1.5 * count("other")
 
 
-def test_no_limits_allow_policies_that_make_updates_much_dearer():
+def test_no_limits_allow_policies_that_make_updates_much_more_expensive():
     """The work of an update is the same by all limits, and it reads the whole policy."""
 
     def count(rules: int) -> int:
@@ -142,7 +142,7 @@ def test_no_limits_allow_policies_that_make_updates_much_dearer():
 
 
 @pytest.mark.parametrize("empty", [[], {}], ids=["lists", "maps"])
-def test_writing_what_is_empty_takes_little_more_than_writing_nothing(empty: CanonicalValue):
+def test_writing_empty_values_takes_little_more_than_writing_nothing(empty: CanonicalValue):
     """Four bytes of a transaction ask for it, and bytes are no work."""
     nothing = steps(lambda: encode([None] * SIZE))
     assert steps(lambda: encode([empty] * SIZE)) < 2 * nothing

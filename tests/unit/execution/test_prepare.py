@@ -23,7 +23,7 @@ def test_a_right_transaction_is_prepared_without_an_error():
 
 
 @pytest.mark.parametrize(("raw", "code"), BAD.values(), ids=BAD)
-def test_what_is_not_well_formed_is_prepared_with_its_error(raw: bytes, code: Code):
+def test_a_malformed_transaction_is_prepared_with_its_error(raw: bytes, code: Code):
     prepared = prepare(raw, DEFAULT_LIMITS, CHAIN)
     assert prepared.raw is raw
     assert prepared.transaction is None

@@ -79,7 +79,7 @@ def value(chain: Chain, name: str) -> int:
 @pytest.mark.parametrize("others", [LEAST, MOST], ids=["others least", "others most"])
 @pytest.mark.parametrize("end", [LEAST, MOST], ids=["least", "most"])
 @pytest.mark.parametrize("name", ENDS)
-def test_members_take_back_a_number_at_either_end_of_its_range(name: str, end: int, others: int):
+def test_members_can_undo_a_limit_set_to_either_end_of_its_range(name: str, end: int, others: int):
     number, numbers = ENDS[name][end], {name: DEFAULTS[name]}
     if name == "max_transaction_bytes":
         numbers["max_block_bytes"] = ENDS["max_block_bytes"][MOST]
@@ -94,7 +94,7 @@ def test_members_take_back_a_number_at_either_end_of_its_range(name: str, end: i
 
 
 @pytest.mark.parametrize("end", [LEAST, MOST], ids=["least", "most"])
-def test_the_largest_consortium_takes_back_all_at_once_and_unanimously(end: int):
+def test_the_largest_consortium_can_undo_all_limits_at_once_and_unanimously(end: int):
     names = [f"member-{number:02}" for number in range(MEMBERS_MAX)]
     chain = agreed(names, end, change_rules_percent=99)
     rules, limits = (

@@ -76,7 +76,7 @@ def test_the_id_does_not_depend_on_the_signatures():
     assert other.id == parse(signed(), DEFAULT_LIMITS).id
 
 
-def test_authors_at_different_places_can_sign_the_same_bytes():
+def test_separate_authors_can_sign_the_same_bytes():
     authors = [Author(s.identity, s.key.public_key, 1) for s in (ADMIN, GATEWAY)]
     body = build_body(CHAIN, authors, [UPDATE], 1_000, SALT)
     raw = assemble(body, [signature(body, ADMIN.key), signature(body, GATEWAY.key)])
@@ -202,7 +202,7 @@ BAD: dict[str, tuple[bytes, Code]] = {
 
 
 @pytest.mark.parametrize(("raw", "code"), BAD.values(), ids=BAD)
-def test_what_is_not_well_formed_is_refused_with_its_code(raw: bytes, code: Code):
+def test_a_malformed_transaction_is_refused_with_its_code(raw: bytes, code: Code):
     with refused(code):
         parse(raw, DEFAULT_LIMITS)
 

@@ -113,7 +113,7 @@ def test_properties_are_no_leaves_of_the_state_tree(chain: Chain):
     assert list(chain.newest.writes) == [b"property/pump/reported/more", b"twin/pump"]
 
 
-def test_a_page_of_a_twin_that_is_another_stops_the_node(chain: Chain):
+def test_a_wrong_page_of_a_twin_stops_the_node(chain: Chain):
     chain.state.pages[PageKey(1, b"", b"pump")] = EMPTY_PAGE
     with refused(Code.DATA_DAMAGED, "twin pump's page '' of height 1"):
         chain.submit(update("pump", set_("p7", 7)))

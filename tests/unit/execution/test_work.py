@@ -34,7 +34,7 @@ def lenient(limits: Limits) -> Chain:
 
 
 @pytest.mark.parametrize("limits", ROOM_FOR_TWO.values(), ids=ROOM_FOR_TWO)
-def test_the_transactions_that_a_block_has_no_room_for_stand_in_a_later_one(limits: Limits):
+def test_the_transactions_that_a_block_has_no_room_for_go_into_a_later_one(limits: Limits):
     chain = lenient(limits)
     transactions = [chain.sign(create(name)) for name in "abcd"]
     outcomes = [receipt.outcome for receipt in chain.append(*transactions)]

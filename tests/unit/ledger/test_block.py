@@ -34,7 +34,7 @@ BAD = {
 
 
 @pytest.mark.parametrize(("payload", "code"), BAD.values(), ids=BAD)
-def test_what_is_no_body_is_refused_and_counts_as_an_empty_one(payload: bytes, code: Code):
+def test_an_invalid_body_is_refused_and_counts_as_an_empty_one(payload: bytes, code: Code):
     with refused(code):
         BlockBody.decode(payload)
     assert BlockBody.decode_or_empty(payload) == EMPTY

@@ -131,7 +131,7 @@ def test_no_shorter_and_no_longer_bytes_are_taken(value: Any):
         ("09 00000001 00000001 ff 00", "not UTF-8"),
     ],
 )
-def test_what_no_encoder_writes_is_refused(raw: str, why: str):
+def test_non_canonical_bytes_are_refused(raw: str, why: str):
     with refused(Code.MALFORMED, why):
         decode(bytes.fromhex(raw))
 

@@ -64,6 +64,6 @@ def test_whatever_is_read_is_written_back_the_same_or_refused(text: str):
         (f"o\n1\n{ROOT[:-2]}B=\n", "canonical"),
     ],
 )
-def test_what_is_no_head_of_ours_is_refused(text: str, why: str):
+def test_a_foreign_checkpoint_is_refused(text: str, why: str):
     with refused(Code.MALFORMED, why):
         Checkpoint.decode(text.encode())

@@ -37,7 +37,7 @@ def test_every_code_has_a_sentence_a_next_step_and_a_status(code: Code):
     assert entry.status in GRPC_STATUSES
 
 
-def test_no_code_stands_in_two_sections_and_none_is_missing():
+def test_no_code_appears_in_two_sections_and_none_is_missing():
     assert sorted(CATALOGUE) == sorted(Code)
     assert render().count("| `") == len(Code)
 
@@ -54,7 +54,7 @@ def test_an_error_speaks_in_sentences():
     assert LedgerError(Code.STOPPING).message == "This node is stopping."
 
 
-def test_an_error_survives_the_way_to_another_process():
+def test_an_error_survives_the_transfer_to_another_process():
     error = pickle.loads(pickle.dumps(LedgerError(Code.POOL_FULL, "4096", 250_000)))
     assert (error.code, error.detail, error.retry_after_us) == (Code.POOL_FULL, "4096", 250_000)
 

@@ -82,14 +82,14 @@ BY_TWO_KEYS = [evidence(10, 20, by) for by in ((BEFORE, LIAR), (LIAR, BEFORE))]
 
 
 @pytest.mark.parametrize("made", BY_TWO_KEYS)
-def test_a_head_of_the_key_before_counts_and_the_file_says_whose_it_is(made: Evidence):
+def test_a_head_of_the_previous_key_counts_and_the_file_says_whose_it_is(made: Evidence):
     assert check_evidence(made.encode(), KEY, ORIGIN) == made
     assert made.previous_key == witness_key(BEFORE).public_key
     assert made.witness == LIAR
     assert GOOD.previous_key is None
 
 
-def test_two_heads_of_the_key_before_say_nothing_of_the_one_after_it():
+def test_two_heads_of_the_previous_key_say_nothing_of_the_next():
     made = evidence(10, 20, (BEFORE, BEFORE))
     with refused(Code.EVIDENCE_INVALID, "neither"):
         check_evidence(made.encode(), KEY, ORIGIN)
@@ -134,7 +134,7 @@ def test_evidence_about_another_ledger_or_key_is_refused():
 
 
 @given(st.binary(max_size=40), st.integers(0, 1500), st.integers(0, 40))
-def test_hostile_bytes_are_refused_by_name(noise: bytes, at: int, cut: int):
+def test_hostile_bytes_are_refused_with_an_error_code(noise: bytes, at: int, cut: int):
     raw = GOOD.encode()
     hostile = raw[:at] + noise + raw[at + cut :]
     if hostile != raw:

@@ -136,7 +136,9 @@ def flipped(raw: bytes) -> list[bytes]:
 @given(
     st.integers(-5, 2**70), st.integers(-5, 2**70), st.lists(st.binary(max_size=40), max_size=80)
 )
-def test_any_numbers_and_hashes_are_refused_by_name(one: int, other: int, path: list[bytes]):
+def test_any_numbers_and_hashes_are_refused_with_an_error_code(
+    one: int, other: int, path: list[bytes]
+):
     with refused(Code.PROOF_INVALID):
         verify_inclusion(b"r" * 32, one, other, b"leaf", path)
     with refused(Code.PROOF_INVALID):
@@ -175,12 +177,12 @@ def test_a_leaf_that_is_not_there_is_not_proven(index: int, size: int):
 
 
 @pytest.mark.parametrize(("first", "second"), [(0, 5), (6, 5), (-1, 5)])
-def test_a_tree_that_is_no_part_is_not_proven(first: int, second: int):
+def test_a_tree_that_is_no_prefix_is_not_proven(first: int, second: int):
     with refused(Code.INTERNAL):
         consistency_proof(TREE, first, second)
 
 
-def test_a_way_that_ends_below_the_root_of_the_size_is_refused():
+def test_a_path_that_ends_below_the_root_of_the_size_is_refused():
     """Else the root of a part would pass for that of a larger tree."""
     with refused(Code.PROOF_INVALID):
         verify_inclusion(ROOTS[2], 70, 0, LEAVES[0], inclusion_proof(TREE, 0, 2))

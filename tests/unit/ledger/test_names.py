@@ -82,7 +82,7 @@ def test_an_identity_belongs_to_the_member_before_the_slash():
     assert names.member_of(IdentityName("utility/admin")) == "utility"
 
 
-def test_a_foreign_text_is_shown_in_ascii_and_short():
+def test_foreign_text_is_displayed_as_short_ascii():
     assert names.excerpt("é\n") == r"'\xe9\n'"
     assert len(names.excerpt("x" * 10_000)) < 50
 
@@ -111,7 +111,7 @@ def test_an_address_is_a_host_and_a_port(address: str):
         ".".join(["a" * 63] * 3 + ["b" * 62]) + ":80",
     ],
 )
-def test_no_address_is_what_a_resolver_does_not_take(address: str):
+def test_an_address_that_a_resolver_would_refuse_is_invalid(address: str):
     assert not names.is_address(address)
 
 

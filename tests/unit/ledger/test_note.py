@@ -103,7 +103,7 @@ GOOD = LINE.encode().decode()
         (NoteLine("a", b"1234", bytes(9_000)).encode().join([b"text\n\n", b""]), "key id"),
     ],
 )
-def test_what_is_no_note_of_ours_is_refused(raw: bytes, why: str):
+def test_a_foreign_or_malformed_note_is_refused(raw: bytes, why: str):
     with refused(Code.MALFORMED, why):
         SignedNote.parse(raw)
 

@@ -44,7 +44,7 @@ def test_refusals_come_back():
 
 
 @pytest.mark.parametrize("value", [None, [[1, "EXPIRED"]], [[True, "EXPIRED", -1]], [3], {}])
-def test_what_are_no_refusals_is_refused(value: Any):
+def test_malformed_refusals_are_refused(value: Any):
     with refused(Code.MALFORMED):
         decode_refusals(encode(value))
 
@@ -80,6 +80,6 @@ def test_every_kind_of_event_comes_back(kind: EventKind):
         [1, b"", "COMMITTED", {}],
     ],
 )
-def test_what_is_no_receipt_is_refused(value: Any):
+def test_a_malformed_receipt_is_refused(value: Any):
     with refused(Code.MALFORMED):
         Receipt.decode(encode(value))

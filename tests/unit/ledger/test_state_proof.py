@@ -59,7 +59,7 @@ def test_every_key_is_proven_present_or_absent_and_never_the_other(
 
 
 @given(states.filter(bool), st.data())
-def test_a_proof_holds_for_its_own_root_key_and_value_alone(
+def test_a_proof_is_valid_for_its_own_root_key_and_value_alone(
     state: dict[bytes, bytes], data: st.DataObject
 ):
     key, other = data.draw(st.sampled_from(sorted(state))), data.draw(keys)
@@ -116,7 +116,7 @@ def test_every_shorter_and_longer_proof_is_refused(end: End):
 
 
 @given(st.binary(max_size=300) | st.binary(max_size=100).map(lambda tail: b"\1\3\0\1\x80" + tail))
-def test_any_bytes_are_refused_by_name(raw: bytes):
+def test_any_bytes_are_refused_with_an_error_code(raw: bytes):
     with refused(Code.PROOF_INVALID):
         verify_absence(ROOT, b"key", StateProof.decode(raw))
 
@@ -131,7 +131,7 @@ def test_sizes_and_depths_are_bounded():
             StateProof.decode(raw)
 
 
-def test_a_leaf_in_another_place_proves_no_absence():
+def test_a_leaf_at_another_position_proves_no_absence():
     """Else any leaf of the tree would prove that any key is missing."""
     presented = proven(TREE, b"7")
     path, value_hash = path_of(b"7"), hash_value(THOUSAND[b"7"])
@@ -141,7 +141,7 @@ def test_a_leaf_in_another_place_proves_no_absence():
             verify_absence(ROOT, key, forged)
 
 
-def test_a_way_that_goes_on_below_a_single_leaf_is_refused():
+def test_a_path_that_goes_on_below_a_single_leaf_is_refused():
     path = path_of(b"a")
     below = leaf_hash(path, hash_value(b"1"))
     sides = (EMPTY, below) if path[0] >> 7 else (below, EMPTY)
@@ -166,7 +166,7 @@ def test_the_empty_tree_proves_that_nothing_is_there():
     verify_absence(EMPTY, b"a", proven(tree_of({}), b"a"))
 
 
-def test_leaves_that_part_at_the_last_bit_are_proven():
+def test_leaves_that_diverge_at_the_last_bit_are_proven():
     tree = MemoryPages()
     paths = [bytes(32), bytes(31) + b"\1"]
     tree.change_leaves([(path, make_leaf(path, hash_value(path))) for path in paths])

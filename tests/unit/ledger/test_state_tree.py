@@ -54,7 +54,7 @@ def test_every_update_leads_to_the_root_of_the_tree_built_anew(
 
 
 @given(late_batches)
-def test_paths_that_part_at_any_depth_have_the_root_of_the_tree_built_anew(
+def test_paths_that_diverge_at_any_depth_have_the_root_of_the_tree_built_anew(
     history: list[dict[bytes, bytes | None]],
 ):
     tree, leaves = MemoryPages(), dict[bytes, bytes]()
@@ -68,7 +68,9 @@ def test_paths_that_part_at_any_depth_have_the_root_of_the_tree_built_anew(
 
 
 @given(batches)
-def test_what_is_neither_stale_nor_replaced_is_the_tree(history: list[dict[bytes, bytes | None]]):
+def test_the_tree_consists_of_the_pages_that_are_neither_stale_nor_replaced(
+    history: list[dict[bytes, bytes | None]],
+):
     tree, live = MemoryPages(), set[PageKey]()
     for changes in history:
         done = tree.change(changes)
@@ -149,7 +151,7 @@ def test_an_update_changes_no_page_that_is_stored():
     assert {key: page.encode() for key, page in tree.pages.items()} == before
 
 
-def test_another_page_in_the_place_of_one_is_found():
+def test_a_substituted_page_is_detected():
     tree = MemoryPages()
     tree.change({b"%d" % n: b"" for n in range(100)})
     key = next(key for key in tree.pages if key.prefix)
@@ -167,7 +169,7 @@ def test_a_page_comes_back_from_its_bytes(state: dict[bytes, bytes]):
 
 
 @pytest.mark.parametrize("cut", [0, 3, 15, 16, 35, -1, None])
-def test_what_is_no_page_is_malformed(cut: int | None):
+def test_bytes_that_are_no_page_are_malformed(cut: int | None):
     raw = EMPTY_PAGE.replaced(
         {0: make_leaf(path_of(b"a"), bytes(32)), 9: Branch(bytes(32), 7).pack()}
     )

@@ -77,7 +77,7 @@ def test_an_honest_message_has_its_one_form():
 
 
 @pytest.mark.parametrize("strange", STRANGE, ids=bytes.hex)
-def test_a_field_that_there_is_not_is_refused_whatever_it_looks_like(strange: bytes):
+def test_an_unknown_field_is_refused_whatever_it_looks_like(strange: bytes):
     assert not well_formed(HONEST + strange)
     assert not well_formed(signed_anew(SignedTransaction.FromString(HONEST).body + strange))
 
@@ -102,7 +102,7 @@ def test_a_default_that_is_written_is_refused():
         read_message(ReadToken, tag(1, 2) + b"\x00")
 
 
-def test_whoever_reads_what_the_ledger_accepted_may_know_fewer_fields():
+def test_a_reader_of_accepted_transactions_may_know_fewer_fields():
     raw = BlockBody(time_us=1).SerializeToString() + tag(99, 0) + b"\x01"
     with refused(Code.UNKNOWN_FIELD, "BlockBody"):
         read_message(BlockBody, raw)

@@ -42,7 +42,7 @@ def restored(backup: Path, path: Path) -> Path:
     return path
 
 
-def test_what_is_restored_is_the_same_chain_and_no_right_to_vote_or_sign(
+def test_a_restored_node_has_the_same_chain_and_no_right_to_vote_or_sign(
     data: Path, tmp_path: Path
 ) -> None:
     assert write_backup(data, tmp_path / "backup") == 60
@@ -59,7 +59,7 @@ def test_what_is_restored_is_the_same_chain_and_no_right_to_vote_or_sign(
     assert not names & {"head.mark", "log.marker", "boot", "peers.json", "keys", "folder"}
 
 
-def test_what_no_majority_is_known_to_have_is_not_taken(data: Path, tmp_path: Path) -> None:
+def test_entries_not_known_to_be_committed_are_not_backed_up(data: Path, tmp_path: Path) -> None:
     """The last entries of a log may still be removed: they are no part of the chain yet."""
     chain = Chain.open(data)
     append_unconfirmed(chain)
@@ -67,7 +67,7 @@ def test_what_no_majority_is_known_to_have_is_not_taken(data: Path, tmp_path: Pa
     assert write_backup(data, tmp_path / "backup") == 60
 
 
-def test_a_node_with_an_unconfirmed_block_is_of_no_other_history(
+def test_an_unconfirmed_block_is_not_mistaken_for_another_history(
     data: Path, tmp_path: Path
 ) -> None:
     shutil.copytree(data, tmp_path / "behind")
@@ -87,7 +87,7 @@ def append_unconfirmed(chain: Chain) -> None:
     log.write(Persist(1, None, None, (entry,), last, ()))
 
 
-def test_a_backup_is_added_to(data: Path, tmp_path: Path) -> None:
+def test_a_backup_can_be_extended(data: Path, tmp_path: Path) -> None:
     write_backup(data, tmp_path / "backup")
     first = {each.name: each.read_bytes() for each in (tmp_path / "backup" / "blocks").iterdir()}
     chain = Chain.open(data)
@@ -143,7 +143,7 @@ def test_what_a_killed_backup_left_half_written_is_not_read(data: Path, tmp_path
     assert audit_folder(restored(tmp_path / "backup", tmp_path / "new")).height == 65
 
 
-def test_what_a_recovery_cut_off_is_not_added_to(data: Path, tmp_path: Path) -> None:
+def test_a_backup_that_a_recovery_cut_off_is_not_extended(data: Path, tmp_path: Path) -> None:
     """They have two blocks of height 61: no node could be made of both."""
     shutil.copytree(data, tmp_path / "other")
     chain = Chain.open(tmp_path / "other")
@@ -174,7 +174,7 @@ def test_a_node_that_is_behind_takes_nothing_out_of_a_backup(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("location", ["data", "data/backup", "data/a/backup"])
-def test_a_backup_is_not_put_into_the_folder_that_it_is_of(
+def test_a_backup_is_not_put_into_its_own_data_folder(
     location: str, data: Path, tmp_path: Path
 ) -> None:
     before = {each.relative_to(data) for each in data.rglob("*")}
@@ -202,7 +202,7 @@ def test_the_folder_around_a_backup_is_made(data: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["", "../x", "a b"])
-def test_a_node_is_not_restored_under_a_name_that_none_can_have(
+def test_a_node_is_not_restored_under_an_invalid_name(
     name: str, data: Path, tmp_path: Path
 ) -> None:
     write_backup(data, tmp_path / "backup")
@@ -218,7 +218,7 @@ def test_a_founder_s_id_is_not_restored(data: Path, tmp_path: Path) -> None:
         restore_backup(tmp_path / "backup", tmp_path / "new", NODE)
 
 
-def test_another_chain_s_backup_is_not_added_to(data: Path, tmp_path: Path) -> None:
+def test_another_chain_s_backup_is_not_extended(data: Path, tmp_path: Path) -> None:
     write_backup(data, tmp_path / "backup")
     other = Chain.create(tmp_path / "other", lifetime_us=5 * BLOCK_US)
     other.grow(5)

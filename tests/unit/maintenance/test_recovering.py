@@ -108,7 +108,7 @@ def opened(path: Path) -> Chain:
     return chain
 
 
-def test_a_survivor_says_how_far_it_reaches_and_its_folder_stays_as_it_was(
+def test_a_survivor_reports_its_height_and_its_folder_stays_as_it_was(
     lost: Path, old: Survivor
 ) -> None:
     stated = old.statement()
@@ -190,7 +190,9 @@ def test_a_damaged_block_of_a_survivor_goes_into_no_fresh_folder(
         begin_folder(path, source.folder.genesis, FRESH, recovery_of(source), source)
 
 
-def test_whoever_applies_the_same_file_writes_the_same_entry(old: Survivor, tmp_path: Path) -> None:
+def test_everyone_who_applies_the_same_file_writes_the_same_entry(
+    old: Survivor, tmp_path: Path
+) -> None:
     recovery, hashes = recovery_of(old), []
     for name in ("one", "other"):
         begin_folder(tmp_path / name, old.folder.genesis, FRESH, recovery, old)

@@ -94,7 +94,9 @@ def test_between_two_middle_clocks_a_node_goes_by_the_one_nearer_to_its_own():
 
 
 @pytest.mark.parametrize("ahead_s", [(0, 60), (60, 0), (0, 0, 60, 60), (5, -60, 70, 7)])
-def test_no_node_finds_a_block_of_another_in_the_future_whoever_is_wrong(ahead_s: tuple[int, ...]):
+def test_no_node_finds_a_block_of_another_in_the_future_whichever_clock_is_wrong(
+    ahead_s: tuple[int, ...],
+):
     _, machines = world(*ahead_s)
     for leader in machines:
         time_us = block_time_us(leader)
@@ -168,7 +170,7 @@ def test_a_clock_that_was_set_counts_as_it_is_now_from_its_next_signal_on():
     assert errors_s(machines) == [0, 0, 0]
 
 
-def test_round_trips_are_those_of_now_and_a_slow_signal_moves_no_clock():
+def test_round_trips_are_current_and_a_slow_signal_moves_no_clock():
     around, machines = world(0, 77, 0)
     around.delay_us = 600_000
     around.pass_signals(1)
@@ -208,7 +210,7 @@ def test_a_liar_among_four_moves_nobody(time_us: int, echoed_us: int, held_us: i
     assert machines[0].clock.round_trips()[NodeId("c")] == pytest.approx(0.05)
 
 
-def test_whose_clock_is_wrong_is_said_as_far_as_a_node_can_tell():
+def test_a_node_reports_whose_clock_is_wrong_as_far_as_it_can_determine():
     _, machines = world(0, 0, 61, 0)
     by = "ahead of the clocks of most nodes. Set it: see docs/operations/time.md."
     assert clock_warnings(machines[0].clock) == {"c": f"The clock of c is 61 s {by}"}

@@ -69,7 +69,7 @@ def test_the_settings_that_a_page_shows_are_understood(tmp_path: Path, written: 
     load(path)
 
 
-def test_the_page_on_nodes_shows_every_setting_and_what_it_is_when_left_out(tmp_path: Path) -> None:
+def test_the_page_on_nodes_shows_every_setting_and_its_default(tmp_path: Path) -> None:
     (written,) = [each.values[0] for each in SETTINGS if each.id == "node.md-0"]
     assert isinstance(written, str)
     needed = re.findall(r"^(?:id|client|peer) = .*$", written, re.MULTILINE)

@@ -22,7 +22,7 @@ def limited(monkeypatch):
     return limit
 
 
-def test_ports_get_what_is_wanted_when_the_limit_bears_it(limited):
+def test_ports_get_the_wanted_connections_when_the_limit_allows_it(limited):
     limited(20_000)
     assert shares_of(WANTED) == WANTED
 
@@ -43,7 +43,7 @@ def test_a_limit_too_low_for_any_node_is_named(limited):
     assert "ulimit -n" in refused.value.detail
 
 
-def test_what_fails_for_want_of_a_file_is_done_again(monkeypatch):
+def test_an_operation_that_runs_out_of_file_descriptors_is_retried(monkeypatch):
     monkeypatch.setattr("twinledger.node.open_files.time.sleep", lambda _: None)
     failures = [OutOfFiles("Could not write."), OutOfFiles("Could not write.")]
 
@@ -55,7 +55,7 @@ def test_what_fails_for_want_of_a_file_is_done_again(monkeypatch):
     assert when_files_open(work, "done") == "done"
 
 
-def test_what_never_finds_a_file_fails_with_that_in_the_end(monkeypatch):
+def test_an_operation_that_never_gets_a_file_descriptor_fails_in_the_end(monkeypatch):
     monkeypatch.setattr("twinledger.node.open_files.time.sleep", lambda _: None)
 
     def work() -> None:

@@ -126,14 +126,14 @@ def test_a_changed_input_builds_again_from_within_the_environment(checkout: Chec
     assert checkout.builds == 2
 
 
-def test_what_is_started_in_the_environment_keeps_what_it_compiled(checkout: Checkout) -> None:
+def test_a_program_started_in_the_environment_keeps_its_compiled_files(checkout: Checkout) -> None:
     then = "echo ${PYTHONDONTWRITEBYTECODE-kept}"
     code, out, err = checkout.run(then=then, PYTHONDONTWRITEBYTECODE="1")
     assert (code, err) == (0, "")
     assert out.splitlines()[-1] == "kept"
 
 
-def test_an_environment_made_by_hand_is_not_believed(checkout: Checkout) -> None:
+def test_an_environment_made_by_hand_is_not_trusted(checkout: Checkout) -> None:
     checkout.run()
     (checkout.root / ".venv" / "ready").unlink()
     checkout.run()
@@ -171,7 +171,7 @@ def test_a_missing_ensurepip_is_named_with_its_remedy(checkout: Checkout) -> Non
     assert checkout.builds == 0
 
 
-def test_without_a_right_python_it_says_which_are(checkout: Checkout) -> None:
+def test_without_a_suitable_python_it_lists_the_supported_versions(checkout: Checkout) -> None:
     checkout.write("python3.11", "#!/bin/sh\nexit 127\n")
     code, _, err = checkout.run()
     assert code == 1

@@ -60,7 +60,9 @@ def played(script: list[Step]) -> tuple[World, Model]:
 
 @settings(max_examples=60, deadline=None)
 @given(steps, st.data())
-def test_what_verifies_is_what_was_done(script: list[Step], data: st.DataObject) -> None:
+def test_verified_claims_match_the_executed_operations(
+    script: list[Step], data: st.DataObject
+) -> None:
     world, model = played(script)
     twin, height = data.draw(st.sampled_from(TWINS)), data.draw(st.integers(0, world.size - 1))
     builder, chain_id = world.builder(), world.genesis.chain_id
@@ -98,7 +100,9 @@ def proven(world: World, claim: Claim) -> dict[str, Any]:
 
 @settings(max_examples=30, deadline=None)
 @given(steps, st.data())
-def test_what_a_client_reads_is_what_was_done(script: list[Step], data: st.DataObject) -> None:
+def test_client_reads_match_the_executed_operations(
+    script: list[Step], data: st.DataObject
+) -> None:
     world, model = played(script)
     builder, height = world.builder(), data.draw(st.integers(0, world.size - 1))
     asked = data.draw(st.sets(st.sampled_from(TWINS)))
@@ -122,7 +126,7 @@ def test_what_a_client_reads_is_what_was_done(script: list[Step], data: st.DataO
 
 @settings(max_examples=30, deadline=None)
 @given(steps, st.data())
-def test_updates_are_those_that_were_done_and_may_be_shown(
+def test_updates_are_those_that_were_executed_and_may_be_disclosed(
     script: list[Step], data: st.DataObject
 ) -> None:
     world, model = played(script)

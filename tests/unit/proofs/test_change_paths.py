@@ -80,7 +80,7 @@ def many_changes(count: int) -> World:
     return world
 
 
-def test_where_nothing_leads_to_the_keys_that_signed_every_change_is_shown():
+def test_without_a_shorter_path_to_the_signing_keys_every_change_is_included():
     world = many_changes(12)
     raw = proof(world)
     assert len(changes(raw)) == 12
@@ -145,7 +145,7 @@ def test_a_new_node_is_known_by_its_member_whose_old_key_was_convicted():
     check(world, raw, proof(world, trusted))
 
 
-def test_a_member_that_came_again_under_its_name_does_not_speak_for_who_it_was():
+def test_a_member_that_rejoined_under_its_name_does_not_sign_for_its_earlier_self():
     world = World()
     world.change_witness_key("maker")
     world.remove("maker")

@@ -98,7 +98,7 @@ def test_an_older_certified_head_is_a_rollback(
         follows(grown(), answer(known, size), known)
 
 
-def test_a_newer_head_without_the_way_from_the_known_one_is_a_rollback():
+def test_a_newer_head_without_the_proof_from_the_known_one_is_a_rollback():
     with refused(Code.HEAD_ROLLED_BACK, "genesis"):
         follows(grown(), head(grown()), trust_at(grown(), 8))
     with refused(Code.HEAD_ROLLED_BACK, "begins at size 7"):
@@ -141,7 +141,7 @@ def test_a_larger_head_of_another_history_is_a_conflict():
         follows(grown(), begun_at(head(other, since=9), known), known)
 
 
-def test_a_claim_proven_under_an_older_head_holds_under_no_newer_one():
+def test_a_claim_proven_under_an_older_head_is_valid_under_no_newer_one():
     claim = encode_claim(grown().builder(8).twin_claim(TANK))
     assert check_bare_claim(claim, trust_at(grown(), 8))[1].header.height == 7
     with refused(Code.PROOF_INCLUSION):
@@ -159,7 +159,7 @@ def test_a_claim_of_another_history_is_refused():
         check_bare_claim(claim, trust_at(grown()))
 
 
-def test_nothing_is_proven_to_whoever_knows_no_head():
+def test_nothing_is_proven_to_a_client_that_knows_no_head():
     known = replace(trust_at(grown()), head=None)
     with refused(Code.PROOF_NOT_ANCHORED):
         check_bare_claim(encode_claim(grown().builder().twin_claim(TANK)), known)

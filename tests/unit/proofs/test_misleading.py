@@ -53,7 +53,7 @@ def spoilt(raw: bytes) -> list[bytes]:
 
 @pytest.mark.parametrize("kind", [0, 1], ids=["a wrong signature", "a doubled body"])
 @pytest.mark.parametrize("first", [True, False], ids=["before", "after"])
-def test_a_spoilt_copy_is_no_outcome_of_the_transaction(kind: int, first: bool):
+def test_a_corrupted_copy_is_no_outcome_of_the_transaction(kind: int, first: bool):
     ledger = World()
     ledger.append(ledger.sign(create("tank-1", set_("n", 1))))
     good = ledger.sign(update("tank-1", increment("n", 1)))
@@ -109,7 +109,7 @@ def test_the_absence_of_a_property_names_it_whole():
         b"flow",
     ],
 )
-def test_what_no_twin_can_have_is_not_proven_absent(key: bytes):
+def test_an_impossible_property_is_not_proven_absent(key: bytes):
     claim = world().builder().property_claim(PUMP, key)
     assert verdicts(world(), claim) == ("PROOF_PROPERTY", "PROOF_PROPERTY")
 
@@ -125,7 +125,7 @@ def test_both_verifiers_know_every_kind_of_the_state_tree():
     assert verdicts(world(), state_claim(world().builder(), keys)) == ("PROVEN", "PROVEN")
 
 
-def test_keys_of_the_state_are_told_whole_and_never_become_one():
+def test_state_keys_are_printed_in_full_and_stay_distinct():
     same = b"identity/" + LONG.encode()
     odd = [b"twin/" + name for name in (b"\\xff", b"\xff", b"x' y", b"x\\x27 y")]
     keys = sorted([same + b"/a", same + b"/b", *odd])

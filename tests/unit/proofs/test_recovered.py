@@ -61,7 +61,7 @@ def test_an_old_receipt_verifies_as_before_and_was_not_cut_off():
     check_not_truncated(proven.claim.header.height, proven.certificate, opened)
 
 
-def test_a_certified_receipt_beyond_the_fork_convicts_who_signed_the_recovery():
+def test_a_certified_receipt_beyond_the_fork_convicts_the_signers_of_the_recovery():
     ledger = world()
     builder = ledger.builder()
     proven = verify(builder.bundle(transaction_claim(builder, transaction_id(ledger, 7))), CHAIN)
@@ -75,7 +75,7 @@ def test_a_certified_receipt_beyond_the_fork_convicts_who_signed_the_recovery():
     check_not_truncated(later.claim.header.height, later.certificate, opened)
 
 
-def test_who_trusts_a_head_beyond_the_fork_is_told_that_it_was_cut_off():
+def test_a_client_that_trusts_a_head_beyond_the_fork_learns_that_it_was_cut_off():
     old = world().builder(9)
     head = old.bundle(old.head_claim())
     trusted = verify(head, CHAIN).trusted
@@ -170,7 +170,7 @@ def test_an_epoch_without_its_recovery_is_refused_by_both():
     assert verdict(raw, CHAIN, None) == "CERTIFICATE_INVALID"
 
 
-def test_two_recoveries_one_after_the_other_are_shown_by_the_newer_alone():
+def test_two_recoveries_one_after_the_other_are_proven_by_the_newer_alone():
     ledger = until_the_second_change()
     ledger.recover()
     ledger.append(ledger.sign(update("tank-1", set_("level", 7.0))))

@@ -29,7 +29,7 @@ def signed(text: bytes) -> list[tuple[str, bytes]]:
     return [(name, base64.b64decode(signature)) for _, name, signature in rows]
 
 
-def test_the_id_and_who_signed_it():
+def test_the_recovery_id_and_its_signers():
     recovery_id = sha256(b"twinledger/v1/recovery\0" + BODY).digest()
     assert recovery_id.hex() == CASE["id"]
     members = leaf("consortium_before")["members"]

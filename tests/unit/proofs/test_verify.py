@@ -72,12 +72,12 @@ def without_change(number: int) -> bytes:
 
 
 @pytest.mark.parametrize("number", range(3))
-def test_a_change_of_the_witnesses_that_is_shown_cannot_be_left_out(number: int):
+def test_a_change_of_the_witnesses_in_a_proof_cannot_be_left_out(number: int):
     with refused_as({Code.CERTIFICATE_INVALID, Code.PROOF_MEMBERS, Code.PROOF_CONSISTENCY}):
         verify(without_change(number), CHAIN_ID)
 
 
-def test_the_head_that_ends_at_a_change_is_certified_by_the_set_before():
+def test_the_head_that_ends_at_a_change_is_certified_by_the_previous_set():
     ledger = World()
     ledger.append()
     ledger.replace_voter("maker", "maker-2")
@@ -127,7 +127,7 @@ def test_a_trusted_file_that_lacks_the_witnesses_of_its_head_serves_from_the_nex
     assert reference_verdict(head_proof(chain, size), None, file) == "PROVEN"
 
 
-def test_a_head_at_the_last_change_itself_is_not_shown_as_one_after_it():
+def test_a_head_at_the_last_change_itself_is_not_presented_as_one_after_it():
     ledger = World()
     ledger.append()
     ledger.replace_voter("maker", "maker-2")
@@ -187,7 +187,7 @@ def test_a_bundle_of_another_claim_is_no_trusted_head():
 
 
 @pytest.mark.parametrize("surplus", [b"\n", b"\nutility c2ln\n"], ids=["a line", "a signature"])
-def test_what_is_added_to_the_genesis_body_makes_another_chain(surplus: bytes) -> None:
+def test_any_addition_to_the_genesis_body_makes_another_chain(surplus: bytes) -> None:
     """A signed file's chain is told by its body; a bundle shows that body and nothing more."""
     case = next(case for case in cases() if case.name == "twin from genesis")
     bundle = Bundle.decode(case.raw)
@@ -229,7 +229,7 @@ def test_silence_is_refused_for_a_twin_that_was_updated():
         verify(builder.bundle(replace(claim, first=claim.last)), CHAIN_ID)
 
 
-def test_what_is_not_so_is_not_proven_in_the_first_place():
+def test_a_false_claim_is_refused_by_the_builder():
     builder = world().builder()
     with refused(Code.TWIN_EXISTS):
         builder.absent_claim(PUMP)
@@ -262,7 +262,7 @@ def test_a_name_with_control_characters_reaches_no_terminal():
 
 
 @given(st.integers(1, 300), st.data())
-def test_sides_lead_where_the_path_of_rfc_9162_leads(count: int, data: st.DataObject):
+def test_sides_match_the_audit_path_of_rfc_9162(count: int, data: st.DataObject):
     index = data.draw(st.integers(0, count - 1))
     leaves = [b"leaf %d" % n for n in range(count)]
     audit_path = inclusion_proof(MemoryHistory.of(leaves), index, count)

@@ -61,7 +61,7 @@ def test_it_is_the_backup_of_the_stopped_node_file_by_file(tmp_path: Path) -> No
     assert files_of(tmp_path / "running") == files_of(tmp_path / "stopped")
 
 
-def test_what_is_restored_knows_the_certificates_of_its_changes(tmp_path: Path) -> None:
+def test_a_restored_node_knows_the_certificates_of_its_changes(tmp_path: Path) -> None:
     chain = Chain.create(tmp_path / "data")
     chain.grow(10)
     rotate(chain)
@@ -138,7 +138,7 @@ def test_parts_are_bounded_and_end_where_it_was_committed_when_it_began(tmp_path
     chain.close()
 
 
-def test_of_too_many_at_once_one_is_told_to_come_back(tmp_path: Path) -> None:
+def test_a_backup_over_the_concurrency_limit_is_asked_to_retry(tmp_path: Path) -> None:
     chain = Chain.create(tmp_path / "data")
     chain.grow(3)
     source = backing_up(chain)
@@ -160,7 +160,7 @@ def test_of_too_many_at_once_one_is_told_to_come_back(tmp_path: Path) -> None:
     chain.close()
 
 
-def test_blocks_that_go_while_they_are_sent_are_told_by_name(tmp_path: Path) -> None:
+def test_blocks_pruned_while_they_are_sent_are_reported_with_an_error_code(tmp_path: Path) -> None:
     chain = Chain.open(pruned(tmp_path / "data"))
     source, log = backing_up(chain), chain.stores.log
     following, _ = source._blocks(log.oldest, 90)

@@ -45,7 +45,9 @@ def test_a_certified_head_of_the_snapshot_s_own_size_counts(
     heads.close()
 
 
-def test_what_the_witnesses_did_not_certify_does_not(grown: Chain, heads: CertifiedHeads) -> None:
+def test_a_head_that_the_witnesses_did_not_certify_does_not_count(
+    grown: Chain, heads: CertifiedHeads
+) -> None:
     root = ChainProofs(grown.stores.chain).history_root(121)
     with pytest.raises(LedgerError):
         heads.certificate([], note(grown, 121, root, SigningKey.load(bytes(32))))

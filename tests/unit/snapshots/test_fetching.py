@@ -66,7 +66,7 @@ def fetching(leader: Leader, path: Path, offer: SnapshotToInstall) -> SnapshotFe
 
 
 @looped
-async def test_a_broken_fetch_goes_on_where_it_was(tmp_path: Path) -> None:
+async def test_a_broken_fetch_resumes_where_it_stopped(tmp_path: Path) -> None:
     leader = Leader(SnapshotFolder(tmp_path / "there"), ends_after=2)
     offer = leader.offer(5, PAIRS)
     with pytest.raises(LedgerError) as raised:
@@ -146,7 +146,7 @@ class Liar:
     ids=["nothing", "nonsense", "a bad configuration", "a fault of this program"],
 )
 @looped
-async def test_whatever_a_leader_sends_as_a_snapshot_costs_it_only_its_offer(
+async def test_a_bad_snapshot_from_a_leader_only_fails_its_offer(
     liar: Liar, tmp_path: Path
 ) -> None:
     offer = Leader(SnapshotFolder(tmp_path / "there")).offer(5, PAIRS)
@@ -158,7 +158,7 @@ async def test_whatever_a_leader_sends_as_a_snapshot_costs_it_only_its_offer(
 
 
 @looped
-async def test_a_leader_wins_time_by_what_it_sends_and_is_given_up_when_it_has_none() -> None:
+async def test_a_leader_earns_time_by_sending_data_and_is_given_up_when_it_runs_out() -> None:
     async def parts() -> AsyncGenerator[FetchSnapshotResponse, None]:
         yield FetchSnapshotResponse(chunk=b"a byte now and then")
         yield FetchSnapshotResponse(chunk=bytes(1 << 20))

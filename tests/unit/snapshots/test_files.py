@@ -30,7 +30,7 @@ def test_the_newest_whole_snapshot_is_found_and_two_are_kept(tmp_path: Path) -> 
     assert raised.value.code is Code.SNAPSHOT_GONE
 
 
-def test_one_half_made_is_no_snapshot(tmp_path: Path) -> None:
+def test_a_half_written_snapshot_is_ignored(tmp_path: Path) -> None:
     folder = SnapshotFolder(tmp_path / "snapshots")
     with pytest.raises(ZeroDivisionError):
         written(folder, ((b"h", bytes(1 // number)) for number in (1, 0)), MANIFEST)
@@ -38,7 +38,7 @@ def test_one_half_made_is_no_snapshot(tmp_path: Path) -> None:
     assert made(folder, 5).manifest.height == 5
 
 
-def test_fetching_goes_on_where_it_was(tmp_path: Path) -> None:
+def test_fetching_resumes_where_it_stopped(tmp_path: Path) -> None:
     whole = made(SnapshotFolder(tmp_path / "there"), 5)
     assert len(whole.manifest.chunks) == 6
     folder = SnapshotFolder(tmp_path / "here")
@@ -56,7 +56,7 @@ def test_fetching_goes_on_where_it_was(tmp_path: Path) -> None:
     assert folder.begun(whole.manifest.id) is None
 
 
-def test_what_was_fetched_of_another_snapshot_is_dropped(tmp_path: Path) -> None:
+def test_fetched_chunks_of_another_snapshot_are_dropped(tmp_path: Path) -> None:
     folder = SnapshotFolder(tmp_path / "here")
     first, second = (replace(MANIFEST, height=h, kinds=b"h", chunks=(bytes(32),)) for h in (5, 6))
     folder.incoming(first.encode())
@@ -65,7 +65,7 @@ def test_what_was_fetched_of_another_snapshot_is_dropped(tmp_path: Path) -> None
     assert folder.begun(second.id) is not None
 
 
-def test_a_chunk_that_is_another_is_not_kept(tmp_path: Path) -> None:
+def test_a_wrong_chunk_is_not_kept(tmp_path: Path) -> None:
     whole = made(SnapshotFolder(tmp_path / "there"), 5)
     files = SnapshotFolder(tmp_path / "here").incoming(whole.manifest_bytes)
     for number, chunk in ((0, whole.chunk(1)), (6, whole.chunk(0)), (0, b"")):
@@ -94,7 +94,7 @@ def test_a_manifest_is_read_strictly() -> None:
         assert raised.value.code is Code.SNAPSHOT_INVALID
 
 
-def test_a_snapshot_takes_over_what_never_changes(tmp_path: Path) -> None:
+def test_a_snapshot_reuses_the_chunks_that_never_change(tmp_path: Path) -> None:
     """It reuses all chunks of a kind but the last, and equals one written from scratch."""
     folder = SnapshotFolder(tmp_path / "snapshots")
     earlier = made(folder, 5)
@@ -112,9 +112,7 @@ def test_a_snapshot_takes_over_what_never_changes(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("damaged", [2, 5])
-def test_nothing_is_taken_over_from_a_snapshot_that_lost_a_chunk(
-    damaged: int, tmp_path: Path
-) -> None:
+def test_nothing_is_reused_from_a_snapshot_that_lost_a_chunk(damaged: int, tmp_path: Path) -> None:
     folder = SnapshotFolder(tmp_path / "snapshots")
     earlier = made(folder, 5)
     path = earlier.path / f"{damaged:08d}"
@@ -125,7 +123,7 @@ def test_nothing_is_taken_over_from_a_snapshot_that_lost_a_chunk(
     assert folder.start_writing().reuse(earlier, b"h") is None
 
 
-def test_what_several_snapshots_have_is_fetched_once(tmp_path: Path) -> None:
+def test_chunks_shared_by_several_snapshots_are_fetched_once(tmp_path: Path) -> None:
     there, here = SnapshotFolder(tmp_path / "there"), SnapshotFolder(tmp_path / "here")
     here.adopt(here.copy(made(there, 5)))
     other = [*PAIRS[:3], *((key, value[::-1] + b"x") for key, value in PAIRS[3:])]

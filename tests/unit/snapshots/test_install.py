@@ -56,7 +56,7 @@ def installed(path: Path, files: SnapshotFiles, grown: Chain) -> ChainStore:
     return ChainStore.open(path, grown.stores.log)
 
 
-def test_the_chain_it_makes_proves_what_the_other_proves(
+def test_the_installed_chain_proves_the_same_as_the_original(
     grown: Chain, taken: SnapshotFiles, tmp_path: Path
 ) -> None:
     fresh, height = installed(tmp_path / "chain", taken, grown), grown.height
@@ -79,7 +79,7 @@ def test_the_chain_it_makes_proves_what_the_other_proves(
     fresh.close()
 
 
-def test_blocks_go_on_upon_it_as_upon_the_other(tmp_path: Path) -> None:
+def test_the_installed_chain_executes_blocks_like_the_original(tmp_path: Path) -> None:
     chain = Chain.create(tmp_path / "data")
     chain.grow(40)
     fresh = installed(tmp_path / "chain", snapshot_of(chain), chain)
@@ -103,7 +103,7 @@ def test_two_nodes_take_the_same_snapshot(
     fresh.close()
 
 
-def test_an_old_transaction_is_remembered_for_as_long_as_it_could_come_again(
+def test_an_old_transaction_is_remembered_for_as_long_as_it_could_be_replayed(
     tmp_path: Path,
 ) -> None:
     chain = Chain.create(tmp_path / "data", lifetime_us=20 * BLOCK_US)
@@ -122,7 +122,9 @@ def test_an_old_transaction_is_remembered_for_as_long_as_it_could_come_again(
     chain.close()
 
 
-def test_what_a_block_held_that_lowered_the_lifetime_cannot_come_again(tmp_path: Path) -> None:
+def test_transactions_of_a_block_that_lowered_the_lifetime_cannot_be_replayed(
+    tmp_path: Path,
+) -> None:
     """That block was the first for a week: the limit it was executed by is that of none since."""
     week_us, hour_us = RANGES["max_lifetime_us"][1], 3_600_000_000
     chain = Chain.create(tmp_path / "data", lifetime_us=week_us)
@@ -340,7 +342,7 @@ FLOW = b"sproperty/pump-3/reported/flow"
         (put(b"", b""), "cut into other chunks"),
     ],
 )
-def test_what_does_not_follow_from_the_head_is_refused(
+def test_data_that_does_not_follow_from_the_head_is_refused(
     change: Callable[[Records], None],
     message: str,
     grown: Chain,
@@ -375,7 +377,7 @@ def test_a_chunk_that_is_not_the_manifest_s_is_refused(
         installed(tmp_path / "chain", files, grown)
 
 
-def test_a_database_is_left_that_nobody_takes_for_a_chain(
+def test_a_failed_install_leaves_a_database_that_is_not_mistaken_for_a_chain(
     grown: Chain, taken: SnapshotFiles, tmp_path: Path
 ) -> None:
     """A half-built chain left by a power cut is not opened: it has a different name."""

@@ -103,7 +103,7 @@ def bundle(stores: Stores, chain: Chain, raw: bytes) -> bytes:
         return builder.bundle(builder.twin_claim(TwinId("pump-3")))
 
 
-def test_a_chain_tells_every_change_of_its_witnesses(old: Chain) -> None:
+def test_a_chain_lists_every_change_of_its_witnesses(old: Chain) -> None:
     assert tuple(change.height for change in set_changes(old.stores.chain)) == CHANGES
     assert [height for height, _ in old.stores.heads.members()] == list(CHANGES)
 
@@ -120,7 +120,7 @@ def test_a_node_that_came_by_a_snapshot_serves_the_same_bundles_through_the_chan
     late.close()
 
 
-def test_without_them_it_says_that_it_cannot_yet(
+def test_without_the_certificates_a_node_reports_that_it_cannot_prove_yet(
     old: Chain, snapshot: SnapshotFiles, tmp_path: Path
 ) -> None:
     (snapshot.path / CERTIFICATES_NAME).unlink(missing_ok=True)
@@ -132,7 +132,7 @@ def test_without_them_it_says_that_it_cannot_yet(
     late.close()
 
 
-def test_one_that_does_not_hold_is_left_out_and_the_others_stay(
+def test_an_invalid_certificate_is_left_out_and_the_others_stay(
     old: Chain, snapshot: SnapshotFiles, tmp_path: Path
 ) -> None:
     first, second = of_changes(old)
@@ -143,7 +143,7 @@ def test_one_that_does_not_hold_is_left_out_and_the_others_stay(
     late.close()
 
 
-def test_whoever_fetches_one_is_given_the_certificates_it_checked(
+def test_fetching_a_snapshot_returns_the_certificates_that_were_checked(
     old: Chain, snapshot: SnapshotFiles, tmp_path: Path
 ) -> None:
     prepare_switch_into(tmp_path, old, snapshot)

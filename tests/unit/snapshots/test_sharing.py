@@ -32,7 +32,7 @@ def taken_afresh(chain: Chain) -> SnapshotFiles:
     return snapshot_of(chain)
 
 
-def test_each_writes_as_much_anew_however_long_the_history_is(chain: Chain) -> None:
+def test_each_snapshot_writes_the_same_amount_however_long_the_history_is(chain: Chain) -> None:
     written = []
     for _ in range(6):
         chain.grow(60)
@@ -41,7 +41,9 @@ def test_each_writes_as_much_anew_however_long_the_history_is(chain: Chain) -> N
     chain.close()
 
 
-def test_one_that_shares_is_the_same_as_one_taken_afresh(chain: Chain, tmp_path: Path) -> None:
+def test_a_snapshot_that_shares_chunks_equals_one_taken_afresh(
+    chain: Chain, tmp_path: Path
+) -> None:
     chain.grow(60)
     snapshot_of(chain)
     chain.grow(60)

@@ -117,7 +117,7 @@ POINTS = {
 
 
 @pytest.mark.parametrize("point", POINTS)
-def test_a_power_cut_after_the_decision_is_gone_on_from(
+def test_the_switch_resumes_after_a_power_cut_that_follows_the_decision(
     point: str, grown: Chain, taken: SnapshotFiles, behind: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     commit_switch(behind, prepared(grown, taken, behind))
@@ -128,7 +128,7 @@ def test_a_power_cut_after_the_decision_is_gone_on_from(
     assert state(behind) == NEW
 
 
-def test_a_power_cut_between_log_and_marker_is_gone_on_from(
+def test_the_switch_resumes_after_a_power_cut_between_log_and_marker(
     grown: Chain, taken: SnapshotFiles, behind: Path
 ) -> None:
     commit_switch(behind, prepared(grown, taken, behind))
@@ -171,7 +171,7 @@ async def test_one_whose_chain_would_fill_the_disk_is_given_up(
     assert state(behind) == OLD
 
 
-def test_a_chain_that_is_gone_is_made_of_the_node_s_own_snapshot(
+def test_a_lost_chain_is_rebuilt_from_the_nodes_own_snapshot(
     grown: Chain, taken: SnapshotFiles, behind: Path
 ) -> None:
     commit_switch(behind, prepared(grown, taken, behind))
@@ -185,7 +185,7 @@ def test_a_chain_that_is_gone_is_made_of_the_node_s_own_snapshot(
     assert raised.value.code is Code.DATA_DAMAGED
 
 
-def test_consensus_is_told_what_stands_in_for_the_log(
+def test_consensus_gets_the_snapshot_that_replaces_the_log(
     grown: Chain, taken: SnapshotFiles, behind: Path
 ) -> None:
     commit_switch(behind, prepared(grown, taken, behind))

@@ -162,7 +162,7 @@ def test_none_is_taken_on_a_disk_that_is_nearly_full_until_as_much_has_happened_
     assert newest.manifest.height == 200
 
 
-def test_none_is_taken_when_it_was_set_so(chain: Chain) -> None:
+def test_none_is_taken_when_snapshots_are_turned_off(chain: Chain) -> None:
     chain.grow(100)
     looked(taking(chain, every=0))
     assert chain.folder.snapshots.newest() is None
@@ -188,7 +188,7 @@ def test_a_snapshot_that_is_not_certified_yet_is_not_offered(grown: Grown) -> No
     assert chain.stores.log.snapshot() is not None
 
 
-def test_old_blocks_go_and_what_proves_stays(grown: Grown) -> None:
+def test_old_blocks_are_pruned_and_the_data_for_proofs_stays(grown: Grown) -> None:
     chain = grown(1100)
     work = taking(chain, keep_blocks=40)
     looked(work, 3)
@@ -207,7 +207,7 @@ def test_old_blocks_go_and_what_proves_stays(grown: Grown) -> None:
     assert [u.version for u in chain.stores.chain.updates("pump-1", 0, 3)] == [1, 2, 3]
 
 
-def test_what_may_be_forgotten_is_found_out_beside_the_event_loop_and_seldom(
+def test_the_prunable_height_is_computed_seldom_and_off_the_event_loop(
     chain: Chain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It reads all changes of the consortium within a week, and each member may make hundreds."""
@@ -237,14 +237,14 @@ def test_a_history_that_needs_a_pruned_block_names_the_oldest(grown: Grown) -> N
     assert updates.history(chain.stores.chain, TwinId("pump-1"), newest - 1, 10)
 
 
-def test_nothing_above_the_certified_height_goes(grown: Grown) -> None:
+def test_nothing_above_the_certified_height_is_pruned(grown: Grown) -> None:
     chain = grown(1100)
     looked(taking(chain))
     looked(taking(chain, keep_blocks=1, certified=50), 3)
     assert chain.stores.log.oldest == 51
 
 
-def test_transactions_that_could_come_again_keep_their_receipts(tmp_path: Path) -> None:
+def test_transactions_that_could_be_replayed_keep_their_receipts(tmp_path: Path) -> None:
     chain = Chain.create(tmp_path / "data", lifetime_us=1150 * BLOCK_US)
     chain.grow(1200)
     looked(taking(chain, keep_blocks=1), 3)

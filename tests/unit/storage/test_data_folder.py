@@ -94,7 +94,7 @@ def test_a_folder_is_not_made_over_another(path: Path) -> None:
         (("folder",), 1, False),
     ],
 )
-def test_only_what_an_interrupted_command_left_is_told_to_be_deleted(
+def test_deletion_is_advised_only_for_leftovers_of_an_interrupted_command(
     path: Path, removed: tuple[str, ...], boots: int, may_go: bool
 ) -> None:
     for _ in range(boots):
@@ -213,7 +213,7 @@ def test_refused_stores_are_not_left_open(folder: DataFolder) -> None:
     folder.open_stores().close()
 
 
-def test_how_a_run_ended_is_told_while_the_node_is_down(folder: DataFolder) -> None:
+def test_how_a_run_ended_is_reported_while_the_node_is_down(folder: DataFolder) -> None:
     last_exit = LastExit("DATA_DAMAGED", "The log ended.", "Join anew.", 65, 17)
     folder.write_last_exit(last_exit)
     assert DataFolder.last_exit(folder.path) == last_exit

@@ -34,7 +34,7 @@ def write_more_than_a_buffer(database: Database) -> None:
         database.write([(bytes([number]), bytes(1 << 20))], sync=False)
 
 
-def test_a_full_disk_is_told_when_writing(tmp_path: Path) -> None:
+def test_a_full_disk_is_reported_when_writing(tmp_path: Path) -> None:
     opened(tmp_path / "x", create=True).close()
     database = opened(tmp_path / "x")
     fill_disk(tmp_path / "x")
@@ -46,7 +46,7 @@ def test_a_full_disk_is_told_when_writing(tmp_path: Path) -> None:
     database.close()
 
 
-def test_a_full_disk_is_told_when_opening_and_is_no_damage(tmp_path: Path) -> None:
+def test_a_full_disk_is_reported_when_opening_and_is_no_damage(tmp_path: Path) -> None:
     database = opened(tmp_path / "x", create=True)
     database.write([(b"a", b"b")], sync=True)
     database.close()
@@ -92,7 +92,7 @@ except StorageFailure as failure:
 """
 
 
-def test_a_disk_that_fails_otherwise_is_told_from_a_full_one(tmp_path: Path) -> None:
+def test_other_disk_failures_are_distinguished_from_a_full_disk(tmp_path: Path) -> None:
     """The kernel refuses real writes of a real process: its files may not grow any more."""
     ran = subprocess.run(
         [sys.executable, "-c", FILE_TOO_LARGE, str(tmp_path / "x")],
@@ -197,7 +197,7 @@ def test_a_store_is_not_made_over_another(tmp_path: Path) -> None:
         opened(tmp_path / "x", create=True)
 
 
-def test_damage_found_while_reading_is_told(tmp_path: Path) -> None:
+def test_damage_found_while_reading_is_reported(tmp_path: Path) -> None:
     database = opened(tmp_path / "x", create=True)
     database.write([(bytes([n]), bytes([n]) * 1000) for n in range(100)], sync=True)
     database.close()

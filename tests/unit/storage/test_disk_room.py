@@ -106,7 +106,7 @@ def test_real_free_space_is_measured(tmp_path: Path) -> None:
     assert free_bytes(tmp_path) > 0
 
 
-def test_a_disk_that_is_only_low_has_room_for_the_snapshots_that_let_old_blocks_go(
+def test_a_disk_that_is_only_low_has_room_for_the_snapshots_that_allow_pruning(
     tmp_path: Path,
 ) -> None:
     spare = [MIN_FREE // 4, MIN_FREE // 4 - 1]

@@ -31,7 +31,7 @@ def test_content_is_synced_before_it_takes_the_name_and_the_name_after(
     assert [path.name for path in tmp_path.iterdir()] == ["x"]
 
 
-def test_a_disk_that_refuses_leaves_the_old_content(
+def test_a_disk_error_leaves_the_old_content(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def broken(_file: int) -> None:

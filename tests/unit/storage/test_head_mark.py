@@ -70,7 +70,7 @@ def test_the_time_goes_back_with_a_clock_that_is_set(path: Path) -> None:
     ],
     ids=["smaller", "another root", "another key", "another log"],
 )
-def test_what_was_signed_is_never_contradicted(path: Path, following: SignedMark) -> None:
+def test_a_signed_head_is_never_contradicted(path: Path, following: SignedMark) -> None:
     advanced(path, mark(7, 2))
     with pytest.raises(LedgerError):
         opened(path).advance(following)
@@ -89,7 +89,7 @@ def test_the_mark_is_on_the_disk_before_anything_is_signed(
 NEW_KEY = bytes(range(1, 33))
 
 
-def test_a_key_that_may_follow_goes_on_where_the_old_one_ended(path: Path) -> None:
+def test_a_successor_key_continues_where_the_old_one_ended(path: Path) -> None:
     advanced(path, mark(7, 2))
     right = NextSigner(path.parent / "head.next")
     right.allow(NEW_KEY)
@@ -106,7 +106,7 @@ def test_a_key_that_may_follow_goes_on_where_the_old_one_ended(path: Path) -> No
 
 
 @pytest.mark.parametrize("allowed", [None, bytes(32)], ids=["no key", "another key"])
-def test_a_key_that_may_not_follow_leaves_the_mark_with_the_old_one(
+def test_a_key_that_is_no_successor_leaves_the_mark_with_the_old_one(
     path: Path, allowed: bytes | None
 ) -> None:
     advanced(path, mark(7, 2))
@@ -118,7 +118,7 @@ def test_a_key_that_may_not_follow_leaves_the_mark_with_the_old_one(
     assert file.mark == mark(7, 2)
 
 
-def test_the_right_to_follow_is_used_once(path: Path) -> None:
+def test_the_right_of_succession_is_used_once(path: Path) -> None:
     advanced(path, mark(7, 2))
     right = NextSigner(path.parent / "head.next")
     right.allow(NEW_KEY)
@@ -132,13 +132,13 @@ def test_the_right_to_follow_is_used_once(path: Path) -> None:
     assert file.mark == mark(7, 2)
 
 
-def test_a_torn_write_leaves_the_head_before(path: Path) -> None:
+def test_a_torn_write_leaves_the_previous_head(path: Path) -> None:
     advanced(path, mark(1), mark(2))
     flip_bit(path, 4096 + 100)
     assert opened(path).mark == mark(1)
 
 
-def test_two_spoilt_slots_are_damage(path: Path) -> None:
+def test_two_corrupted_slots_are_damage(path: Path) -> None:
     advanced(path, mark(1))
     flip_bit(path, 100)
     flip_bit(path, 4096 + 100)
@@ -172,7 +172,7 @@ def test_nothing_below_a_signed_head_is_truncated(tmp_path: Path) -> None:
     log.close()
 
 
-def test_a_log_without_what_was_signed_is_damaged(tmp_path: Path) -> None:
+def test_a_log_without_the_signed_head_is_damaged(tmp_path: Path) -> None:
     create_log(tmp_path)
     log = open_log(tmp_path)
     append(log, 3)

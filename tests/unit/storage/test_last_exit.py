@@ -24,12 +24,12 @@ def file(tmp_path: Path) -> Path:
 FULL = LastExit("DISK_FULL", "No room.", "Make room.", 75, 1_800_000_000_000_000)
 
 
-def test_before_the_first_end_there_is_nothing_to_tell(file: Path) -> None:
+def test_before_the_first_exit_there_is_nothing_to_report(file: Path) -> None:
     assert read_last_exit(file) is None
     assert read_last_exit(file.with_name("absent")) is None
 
 
-def test_the_newest_end_is_told(file: Path) -> None:
+def test_the_newest_exit_is_reported(file: Path) -> None:
     write_last_exit(file, FULL)
     write_last_exit(file, stopped := LastExit("STOPPED", "", "", 0, 7))
     assert read_last_exit(file) == stopped
@@ -51,7 +51,7 @@ def test_a_torn_file_reads_as_absent(file: Path, content: bytes) -> None:
     assert read_last_exit(file) is None
 
 
-def test_a_disk_that_refuses_is_told(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_disk_error_is_reported(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def broken(_file: int) -> None:
         raise OSError(errno.EIO, "Input/output error")
 

@@ -27,7 +27,7 @@ def refused(memory: PeerMemory, progress: PeerProgress) -> bool:
     return False
 
 
-def test_a_node_never_seen_is_welcome(memory):
+def test_a_node_never_seen_is_accepted(memory):
     assert not refused(memory, PeerProgress(1, 0))
 
 
@@ -51,13 +51,13 @@ def test_a_log_shorter_than_what_was_acknowledged_is_refused(memory, tmp_path):
     assert not refused(PeerMemory.open(tmp_path / "peers.json"), PeerProgress(2, 50))
 
 
-def test_a_log_that_was_truncated_above_what_is_committed_is_welcome(memory):
+def test_a_log_that_was_truncated_above_what_is_committed_is_accepted(memory):
     memory.check(PEER, PeerProgress(1, 80))
     memory.acknowledged(PEER, 50)
     assert not refused(memory, PeerProgress(2, 60))
 
 
-def test_a_refused_greeting_teaches_nothing(memory):
+def test_a_refused_greeting_records_nothing(memory):
     memory.check(PEER, PeerProgress(3, 10))
     memory.acknowledged(PEER, 10)
     assert refused(memory, PeerProgress(9, 0))
@@ -65,7 +65,7 @@ def test_a_refused_greeting_teaches_nothing(memory):
 
 
 @pytest.mark.parametrize("content", [b"", b"[]", b"{", b'{"format": 9}', b'{"format": 1}'])
-def test_a_memory_that_does_not_read_is_an_empty_one(tmp_path, content):
+def test_an_unreadable_memory_counts_as_empty(tmp_path, content):
     path = tmp_path / "peers.json"
     path.write_bytes(content)
     assert not refused(PeerMemory.open(path), PeerProgress(1, 0))
@@ -85,7 +85,7 @@ def test_a_node_that_forgot_what_it_signed_is_refused(
     assert refused(memory, signed(later)) == refusal
 
 
-def test_a_node_that_shows_another_head_of_the_size_it_signed_is_refused(
+def test_a_node_that_presents_another_head_of_the_size_it_signed_is_refused(
     memory: PeerMemory,
 ) -> None:
     memory.check(PEER, signed(7, "aa"))

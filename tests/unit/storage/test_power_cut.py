@@ -72,7 +72,7 @@ def test_everything_acknowledged_is_there_after_leveldb_changed_files(
     survivor.close()
 
 
-def test_a_store_that_does_not_sync_is_found_out(supply: PowerSupply, folder: Path) -> None:
+def test_a_store_that_does_not_sync_is_detected(supply: PowerSupply, folder: Path) -> None:
     create_log(folder)
     supply.ignore_sync = True
     log = open_log(folder)
@@ -84,7 +84,7 @@ def test_a_store_that_does_not_sync_is_found_out(supply: PowerSupply, folder: Pa
     assert raised.value.code is Code.DATA_DAMAGED
 
 
-def test_an_unsynced_vote_is_found_out_though_no_entry_is_missing(
+def test_an_unsynced_vote_is_detected_though_no_entry_is_missing(
     supply: PowerSupply, folder: Path
 ) -> None:
     create_log(folder)

@@ -74,7 +74,7 @@ def test_it_reads_again_what_a_power_cut_took_from_the_chain(
     assert records_read(data) == usual + 50
 
 
-def test_what_is_yet_to_be_executed_is_checked(data: Path) -> None:
+def test_entries_not_yet_executed_are_checked(data: Path) -> None:
     chain = Chain.open(data)
     log = chain.stores.log
     for index in (31, 32):

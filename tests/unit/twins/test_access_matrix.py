@@ -131,7 +131,7 @@ def test_a_decision_names_the_rule_that_alone_decides_it(chosen: list[Rule]):
 
 
 @given(st.lists(rules, max_size=12))
-def test_a_twin_shows_itself_exactly_to_those_who_may_read_some_path(chosen: list[Rule]):
+def test_a_twin_is_visible_exactly_to_those_who_may_read_some_path(chosen: list[Rule]):
     access = Access(OWNER, policy_of(*chosen), NOW_US)
     model = NaiveModel(access.policy.rules)
     for who in WHO:
@@ -156,7 +156,7 @@ parties = st.lists(
 
 
 @given(parties, st.lists(st.sampled_from(WHO), max_size=5, unique=True), st.integers(1, 5))
-def test_signatures_are_counted_as_trying_every_way_would(
+def test_signatures_are_counted_as_an_exhaustive_search_would(
     names: list[str], authors: list[IdentityRecord], required: int
 ):
     sign_off = SignOff(

@@ -86,7 +86,7 @@ def test_an_update_reads_as_many_pages_as_the_logarithm_says():
     assert len(tree.reads) == len(done.pages) == len(done.stale) <= 5
 
 
-def test_another_page_in_the_place_of_one_is_found_and_named():
+def test_a_substituted_page_is_detected_and_named():
     tree = TwinPages()
     tree.change({b"reported/%d" % n: (bytes(16), b"") for n in range(100)})
     tree.pages[PageKey(1, b"", b"pump")] = EMPTY_PAGE
@@ -122,7 +122,7 @@ def test_a_leaf_is_proven_with_its_own_key_salt_and_record_alone(leaf: TwinLeaf)
         verify_no_leaf(ROOT, leaf.key, proof)
 
 
-def test_what_is_not_there_is_proven_absent_by_either_end():
+def test_a_missing_key_is_proven_absent_by_either_end():
     ends = set()
     for n in range(200, 400):
         proof = DISCLOSED.proof(key := b"reported/%d" % n)
@@ -148,7 +148,7 @@ def test_all_leaves_and_no_others_lead_to_the_root():
             verify_leaves(ROOT, leaves)
 
 
-def test_a_leaf_that_is_shown_twice_or_has_another_salt_is_refused():
+def test_a_leaf_that_is_disclosed_twice_or_has_another_salt_is_refused():
     with refused(Code.PROOF_INVALID, "shown twice"):
         property_root([*ALL, ALL[3]])
     with refused(Code.PROOF_INVALID, "shown twice"):

@@ -37,7 +37,7 @@ def submitted(node: FakeNode) -> bytes:
     return operation.submit_evidence.evidence
 
 
-def test_evidence_is_listed_with_what_became_of_it(talk: Run, node: FakeNode) -> None:
+def test_evidence_is_listed_with_its_status(talk: Run, node: FakeNode) -> None:
     node.ledger.evidence = [listed(MAKER), listed(evidence_against("plant", CHAIN_ID), 12)]
     printed = json.loads(talk("consortium", "evidence", "list", "--json").stdout)["evidence"]
     assert [(e["witness"], e["disqualified_height"]) for e in printed] == [
@@ -49,7 +49,7 @@ def test_evidence_is_listed_with_what_became_of_it(talk: Run, node: FakeNode) ->
     assert "not submitted" in text
 
 
-def test_what_convicts_a_witness_is_shown_and_can_be_handed_on(
+def test_evidence_against_a_witness_is_displayed_and_can_be_exported(
     talk: Run, node: FakeNode, tmp_path: Path
 ) -> None:
     node.ledger.evidence = [listed(MAKER)]
@@ -64,7 +64,7 @@ def test_what_convicts_a_witness_is_shown_and_can_be_handed_on(
     assert submitted(node) == MAKER.encode()
 
 
-def test_where_one_head_is_by_the_key_before_it_is_shown_which(talk: Run, node: FakeNode) -> None:
+def test_a_head_signed_by_the_previous_key_is_marked_as_such(talk: Run, node: FakeNode) -> None:
     keys = signer("the key before").key, signer("maker-1 witness").key
     node.ledger.evidence = [listed(evidence_against("maker", CHAIN_ID, keys=keys))]
     text = talk("consortium", "evidence", "show", "maker/maker-1").stdout
@@ -82,9 +82,7 @@ def test_the_evidence_against_a_witness_is_submitted_as_the_node_has_it(
     assert submitted(node) == MAKER.encode()
 
 
-def test_of_two_keys_of_a_witness_the_one_that_still_counts_is_meant(
-    talk: Run, node: FakeNode
-) -> None:
+def test_of_two_keys_of_a_witness_the_one_still_valid_is_chosen(talk: Run, node: FakeNode) -> None:
     later = evidence_against("maker", CHAIN_ID, node_id="maker-2", named="maker/maker-1")
     node.ledger.evidence = [listed(MAKER, 5), listed(later)]
     assert talk("consortium", "evidence", "submit", "maker/maker-1").exit_code == 0
@@ -93,12 +91,12 @@ def test_of_two_keys_of_a_witness_the_one_that_still_counts_is_meant(
     assert refused_with(talk, "submit", "maker/maker-1") == "EVIDENCE_NOT_FOUND"
 
 
-def test_evidence_that_there_is_none_of_is_told(talk: Run) -> None:
+def test_missing_evidence_is_reported(talk: Run) -> None:
     assert refused_with(talk, "show", "maker/maker-1") == "EVIDENCE_NOT_FOUND"
     assert refused_with(talk, "submit", "") == "EVIDENCE_NOT_FOUND"
 
 
-def test_a_node_that_accuses_without_proof_is_not_believed(talk: Run, node: FakeNode) -> None:
+def test_a_node_that_accuses_without_proof_is_not_trusted(talk: Run, node: FakeNode) -> None:
     other = listed(evidence_against("plant", CHAIN_ID))
     for lie in (
         pb.Evidence(witness="maker/maker-1", public_key=bytes(32), content=b"no evidence"),

@@ -138,7 +138,7 @@ def test_join_init_makes_private_keys_and_never_overwrites_them(run: Run, tmp_pa
         ("--peer-address", "h:2"),
     ],
 )
-def test_join_init_makes_nothing_of_what_no_join_file_can_say(
+def test_join_init_creates_nothing_from_input_that_is_invalid_in_a_join_file(
     run: Run, tmp_path: Path, wrong: tuple[str, str]
 ) -> None:
     about = {
@@ -165,9 +165,7 @@ def test_keys_are_sealed_on_demand_and_the_passphrase_never_comes_as_an_argument
     assert read_public(path, Purpose.IDENTITY).seal is not None
 
 
-def test_a_join_file_of_a_second_node_names_the_admin_that_there_is(
-    run: Run, tmp_path: Path
-) -> None:
+def test_a_join_file_of_a_second_node_names_the_existing_admin(run: Run, tmp_path: Path) -> None:
     join(run, tmp_path / "first", "utility", 1)
     key = tmp_path / "first" / "utility.admin.key"
     addresses = ("--peer-address", "h:1", "--client-address", "h:2", "--identity", key)

@@ -41,19 +41,19 @@ def proposal(change: Change, ground: bytes = GROUND, status: Status = Status.OPE
         (proposal(RemoveMember(MemberName("x")), MOVED, Status.PASSED), 1_001, "passed"),
     ],
 )
-def test_an_open_proposal_on_which_no_vote_counts_any_more_is_told_as_such(
+def test_an_open_proposal_on_which_no_vote_counts_any_more_is_reported_as_such(
     made: Proposal, time_us: int, expected: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     print_proposals([made], GROUND, time_us)
     assert capsys.readouterr().out.splitlines()[1].startswith(f"7       {expected}  ")
 
 
-def test_changed_rules_are_told_as_they_are_typed(capsys: pytest.CaptureFixture[str]) -> None:
+def test_changed_rules_are_displayed_as_they_are_typed(capsys: pytest.CaptureFixture[str]) -> None:
     print_proposals([proposal(LIFETIME)], GROUND, 1)
     assert "change_rules proposal_lifetime_us=86400000000  maker/admin" in capsys.readouterr().out
 
 
-def test_a_plan_warns_of_what_stops_a_consortium_whose_quorums_are_whole() -> None:
+def test_a_plan_warns_of_risks_to_a_consortium_whose_quorums_are_intact() -> None:
     assert not plan_warnings(LIFETIME)
     assert "version 99" in plan_warnings(ChangeProtocol(99, 1_000))[0]
     assert not plan_warnings(ChangeProtocol(1, 1_000))

@@ -34,7 +34,7 @@ def error_of(result: Any) -> str:
     return str(json.loads(result.stderr)["code"])
 
 
-def test_show_tells_where_it_goes_on_and_who_must_still_sign(files: Path, run: Run) -> None:
+def test_show_prints_the_fork_and_the_missing_signers(files: Path, run: Run) -> None:
     printed = json.loads(run("consortium", "recover", "show", files / "two.json", "--json").stdout)
     assert printed["fork"]["height"] == 6
     assert printed["may_be_lost"] == {"first": 7, "last": 8}
@@ -60,7 +60,7 @@ def test_nothing_is_added_once_somebody_signed(files: Path, run: Run) -> None:
     assert error_of(run(*add)) == "RECOVERY_SEALED"
 
 
-def test_who_signed_two_recoveries_is_named(files: Path, run: Run) -> None:
+def test_a_member_that_signed_two_recoveries_is_named(files: Path, run: Run) -> None:
     compared = run(
         *("consortium", "recover", "compare"),
         *(files / "complete.json", files / "other.json", "--json"),

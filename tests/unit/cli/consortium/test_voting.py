@@ -13,7 +13,7 @@ HIDDEN = "maker/admin: change_rules max_operations=5\x1b[8m"
 
 
 @pytest.mark.parametrize(("proposer", "votes"), [("maker/admin", 1), (HIDDEN, 0)])
-def test_the_name_of_who_proposed_does_not_hide_what(
+def test_the_proposers_name_does_not_hide_the_proposed_change(
     talk: Run, node: FakeNode, proposer: str, votes: int
 ) -> None:
     """A vote signs the change alone, so a node could put any other name before it."""
@@ -25,7 +25,7 @@ def test_the_name_of_who_proposed_does_not_hide_what(
     assert ("BAD_IDENTITY" in done.stderr) == (not votes)
 
 
-def test_a_vote_tells_the_plan_that_it_signs(talk: Run, node: FakeNode) -> None:
+def test_a_vote_displays_the_plan_that_it_signs(talk: Run, node: FakeNode) -> None:
     """Of two join files with the same names and other keys only the plan shows which it is."""
     change = RemoveMember(MemberName("utility"))
     proposal = Proposal(1, change, bytes(32), IdentityName("maker/admin"), 5, 1_000, {})

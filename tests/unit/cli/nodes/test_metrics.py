@@ -60,7 +60,7 @@ def test_every_line_is_a_value_with_its_help_and_type_before_it():
             assert line.partition("{")[0] in described
 
 
-def test_what_is_not_known_has_no_value():
+def test_an_unknown_metric_has_no_value():
     assert "twinledger_certified_height{" not in metrics_text(status())
 
 

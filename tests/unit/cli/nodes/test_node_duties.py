@@ -10,7 +10,7 @@ from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.node.monitoring.shutting_out import read
 
 
-def test_leadership_is_handed_to_whom_the_command_names(talk: Run, node: FakeNode) -> None:
+def test_leadership_is_handed_to_the_node_that_the_command_names(talk: Run, node: FakeNode) -> None:
     asked = ("node", "transfer-leadership", "--node", node.name, "--to", "sensors-1")
     assert json.loads(talk(*asked, "--json").stdout) == {"leader_id": "sensors-1", "term": 7}
     assert talk(*asked).stdout == "sensors-1 leads term 7.\n"

@@ -130,7 +130,7 @@ def test_a_node_s_witness_and_log_keys_are_sealed_as_those_before(
 
 
 @pytest.mark.usefixtures("admin")
-def test_one_passphrase_that_opens_not_every_key_names_the_file_that_stays_shut(
+def test_a_passphrase_that_does_not_open_every_key_names_the_file_it_failed_on(
     talk: Run, node: FakeNode, config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TWINLEDGER_PASSPHRASE", ADMIN)

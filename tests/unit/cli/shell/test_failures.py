@@ -47,7 +47,7 @@ def test_with_json_wrong_usage_is_one_object_too(run: Run, wrong: tuple[str, ...
     assert json.loads(done.stderr)["code"] == "BAD_REQUEST"
 
 
-def test_output_that_finds_no_room_is_an_error_and_no_traceback() -> None:
+def test_output_to_a_full_disk_is_an_error_and_no_traceback() -> None:
     with Path("/dev/full").open("wb") as full:
         done = subprocess.run(
             [sys.executable, "-m", "twinledger.cli", "sim", "--events", "100", "--json"],
@@ -66,7 +66,7 @@ def test_a_timeout_that_is_no_number_is_wrong_usage(run: Run) -> None:
     assert "nan is not a time" in done.stderr
 
 
-def test_without_any_connection_the_error_says_the_three_ways(run: Run) -> None:
+def test_without_any_connection_the_error_lists_the_three_options_to_connect(run: Run) -> None:
     done = run("twin", "get", "pump-7")
     assert done.exit_code == 1
     for option in ("--devnet", "--profile", "TWINLEDGER_DEVNET", "TWINLEDGER_PROFILE"):
@@ -80,7 +80,7 @@ def test_the_environment_names_a_profile(
     assert run("twin", "get", "pump-7", "--unverified").exit_code == 0
 
 
-def test_an_option_goes_before_the_environment(
+def test_an_option_overrides_the_environment(
     run: Run, profile: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TWINLEDGER_DEVNET", str(tmp_path / "nowhere"))

@@ -122,7 +122,7 @@ def test_fewer_than_a_quorum_certify_nothing(nodes):
     assert [node.certified_size for node in nodes] == [0] * 4
 
 
-def test_an_invalid_cosignature_does_not_count_and_spoils_nothing(nodes):
+def test_an_invalid_cosignature_does_not_count_and_does_no_harm(nodes):
     good = {number: nodes[number].sign() for number in (0, 1, 3)}
     forged = SignedHead(good[0][0].checkpoint, Cosignature(name_of(2), 1000, bytes(64)))
     exchange(nodes[:1], {1: good[1], 2: [forged]})
@@ -131,7 +131,7 @@ def test_an_invalid_cosignature_does_not_count_and_spoils_nothing(nodes):
     assert nodes[0].certified_size == 1
 
 
-def test_nobody_can_take_the_place_of_another(nodes):
+def test_no_witness_can_sign_in_place_of_another(nodes):
     good = {number: nodes[number].sign() for number in (0, 1)}
     forged = SignedHead(good[0][0].checkpoint, Cosignature(name_of(1), 9999, bytes(64)))
     exchange(nodes[:1], {1: good[1], 2: [forged]})
@@ -230,7 +230,7 @@ def test_claims_of_one_witness_are_bounded_to_the_largest(nodes):
     assert sizes == list(range(last - len(sizes) + 1, last + 1))
 
 
-def test_what_a_claim_costs_does_not_grow_with_the_claims_that_are_kept(nodes):
+def test_the_cost_of_a_claim_does_not_grow_with_the_stored_claims(nodes):
     """A node that catches up hears thousands of heads above its own; counted in calls."""
     few, many = claimed(range(1, 101)), claimed(range(101, 8 * MAX_CLAIMS + 101))
     calls_for_few = calls_in(lambda: nodes[0].receive(few, 1))
@@ -269,7 +269,7 @@ def with_change(numbers: range, before: int = 2, after: int = 3) -> list[Honest]
     return nodes
 
 
-def test_a_change_is_certified_by_the_witnesses_before_and_then_the_new_ones_go_on():
+def test_a_change_is_certified_by_the_previous_witnesses_and_then_the_new_ones_go_on():
     nodes = with_change(range(6))
     exchange(nodes, {node.number: node.sign() for node in nodes})
     assert [node.certified_size for node in nodes] == [4] * 6
@@ -282,7 +282,7 @@ def test_a_change_is_certified_by_the_witnesses_before_and_then_the_new_ones_go_
     assert check_certificate(nodes[0].certificates[-1].raw, FIVE, ORIGIN).checkpoint.size == 7
 
 
-def test_in_silence_after_a_change_its_head_is_signed_anew_under_the_witnesses_before():
+def test_when_idle_after_a_change_its_head_is_signed_again_by_the_previous_witnesses():
     nodes = with_change(range(6), after=0)
     exchange(nodes, {node.number: node.sign() for node in nodes})
     for time_s in (1010, 1020):
@@ -346,7 +346,7 @@ def test_a_check_that_ends_after_larger_heads_were_learned_changes_nothing():
     assert late.certified_size == 3
 
 
-def test_how_far_the_others_are_is_known_as_soon_as_more_say_so_than_may_lie(nodes):
+def test_the_others_height_is_known_once_more_members_report_it_than_may_lie(nodes):
     behind = nodes[0]
     behind.receive([signed(1, nodes[1].branch.head(9))], 1)
     assert behind.keeper.gathering.agreed_size() == 0

@@ -85,7 +85,7 @@ def test_the_path_on_another_branch_is_asked_for_as_for_one_key():
     assert convicted(node) == [BY_BOTH]
 
 
-def test_a_key_changed_in_one_node_signs_under_the_name_of_before():
+def test_a_key_changed_in_one_node_signs_under_the_previous_name():
     name = name_of(OLD)
     seat = replace(CHANGED.by_name[name_of(NEW)], name=name)
     seats_after = tuple(seat if each.name == name_of(NEW) else each for each in CHANGED.seats)
@@ -97,7 +97,7 @@ def test_a_key_changed_in_one_node_signs_under_the_name_of_before():
 
 
 @pytest.mark.parametrize("branch", [HERE, ELSEWHERE])
-def test_who_goes_on_with_one_history_is_not_convicted_wherever_that_leads(branch: str):
+def test_a_witness_that_keeps_to_one_history_is_never_convicted(branch: str):
     node, other = node_after(), Honest.start(2, ELSEWHERE, FOUR, size=9)
     passed_on(node, *[head(number, branch, size) for size in (6, 7, 8) for number in (OLD, NEW)])
     while node.keeper.suspicions.questions():  # one at a time, and each once
@@ -105,7 +105,7 @@ def test_who_goes_on_with_one_history_is_not_convicted_wherever_that_leads(branc
     assert not node.evidence
 
 
-def test_a_key_answers_for_none_that_was_disqualified_before_it():
+def test_a_key_is_not_liable_for_a_disqualified_predecessor():
     """Its member has lost that one for what it signed, and begins anew."""
     settled = tuple(replace(each, answers_for=None) for each in CHANGED.seats)
     node = node_after(WitnessSet(settled, CHANGED.quorum))
@@ -113,13 +113,13 @@ def test_a_key_answers_for_none_that_was_disqualified_before_it():
     assert BY_BOTH not in convicted(node)
 
 
-def test_a_key_answers_for_no_other_member_s():
+def test_a_key_is_not_liable_for_another_members_key():
     node = node_after()
     passed_on(node, head(2, ELSEWHERE, 7), head(NEW, HERE, 8))
     assert [each.witness for each in node.evidence] == [name_of(2)]
 
 
-def test_who_was_found_out_escapes_by_no_other_key_also_after_a_restart():
+def test_a_detected_liar_cannot_escape_by_changing_its_key_even_after_a_restart():
     before = Honest.start(0, HERE, FOUR, size=9)
     passed_on(before, head(OLD, HERE, 8), head(OLD, ELSEWHERE, 7))
     assert [each.public_key for each in before.evidence] == [key_of(OLD).public_key]

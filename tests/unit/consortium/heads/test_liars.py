@@ -56,7 +56,7 @@ def test_a_misled_follower_is_suspected_but_never_named():
     assert world.honest[3].contrary
 
 
-def test_what_a_leader_invents_keeps_no_double_signer_from_being_found():
+def test_a_leaders_forgeries_do_not_hide_a_double_signer():
     node = Honest.start(0, "a", FOUR, size=9)
     node.receive([signed(1, Branch("a").head(6))], 1)
     for size in (7, 8):
@@ -68,7 +68,7 @@ def test_what_a_leader_invents_keeps_no_double_signer_from_being_found():
     assert looked.purpose is Purpose.INSPECT
 
 
-def test_of_a_leader_counts_one_head_of_each_size_for_each_witness():
+def test_from_a_leader_one_head_of_each_size_counts_for_each_witness():
     """Else it could have every node look through thousands for each message that comes."""
     node = Honest.start(0, "a", FOUR, size=9)
     invented = [
@@ -122,7 +122,7 @@ def test_a_larger_head_here_and_a_smaller_one_elsewhere_are_evidence():
     assert [evidence.witness for evidence in node.evidence] == [name_of(1)]
 
 
-def test_any_later_word_of_a_suspect_on_ones_own_branch_convicts_it():
+def test_any_later_head_of_a_suspect_on_ones_own_branch_convicts_it():
     """Though it is below the certified head, where it makes no certificate any more."""
     node = Honest.start(0, "a", FOUR, size=9)
     for number in (0, 2, 3):
@@ -158,7 +158,7 @@ def test_a_witness_that_was_misled_after_its_last_head_here_is_not_named():
     assert not node.keeper.suspicions.questions()
 
 
-def test_heads_that_were_passed_on_meet_the_ones_held_here():
+def test_forwarded_heads_are_compared_with_the_local_ones():
     node = Honest.start(0, "a", FOUR, size=9)
     node.receive([signed(1, Branch("a").head(8))], 1)
     node.keeper.idle()
@@ -168,7 +168,7 @@ def test_heads_that_were_passed_on_meet_the_ones_held_here():
     assert [evidence.witness for evidence in node.evidence] == [name_of(1)]
 
 
-def test_what_is_passed_on_with_a_false_signature_is_nothing():
+def test_a_forwarded_head_with_a_false_signature_is_ignored():
     node = Honest.start(0, "a", FOUR, size=9)
     lie = signed(2, Branch("ab@5").head(7))
     node.receive([type(lie)(lie.checkpoint, signed(1, Branch("a").head(7)).cosignature)], 3)
@@ -177,7 +177,7 @@ def test_what_is_passed_on_with_a_false_signature_is_nothing():
     assert not node.evidence
 
 
-def test_a_certificate_of_another_head_than_ones_own_is_told():
+def test_a_certificate_of_another_head_than_ones_own_is_reported():
     node = Honest.start(0, "ab@5", FOUR, size=9)
     for number in (1, 2, 3):
         node.receive([signed(number, Branch("a").head(9))], number)

@@ -204,7 +204,7 @@ def test_an_endorsement_by_another_member_s_admin_is_refused():
         checked(certify(known, HEAD, signatures).raw, known, ORIGIN)
 
 
-def test_an_endorsement_of_before_does_not_bring_a_dead_key_back():
+def test_an_old_endorsement_does_not_bring_a_dead_key_back():
     sets = [seats(4)]
     sets.append(after(sets[0], 103))
     sets.append(after(sets[1], 203))
@@ -214,7 +214,7 @@ def test_an_endorsement_of_before_does_not_bring_a_dead_key_back():
         checked(raw, sets[2], ORIGIN)
 
 
-def test_an_admin_s_key_is_no_witness_s():
+def test_an_admins_key_cannot_serve_as_a_witness_key():
     known, new_admin = seats(4), key_of(103)
     made = endorsed(admin_of(3), new_admin, name_of(103), admin_of(3))
     signatures = [signed(number, HEAD).cosignature for number in (0, 1, 103)]
@@ -223,7 +223,7 @@ def test_an_admin_s_key_is_no_witness_s():
         checked(certify(known, HEAD, signatures).raw, known, ORIGIN)
 
 
-def test_admins_who_brought_in_one_another_are_known_to_nobody():
+def test_admins_that_only_endorse_each_other_are_not_trusted():
     """No ledger has such a circle; it would end no node."""
     known, one, two = seats(4), key_of(901), key_of(902)
     ledger = (
@@ -234,7 +234,7 @@ def test_admins_who_brought_in_one_another_are_known_to_nobody():
     assert len(eligible_keys(known, ledger.get)) == 4
 
 
-def test_a_key_and_its_successor_are_one_voice():
+def test_a_key_and_its_successor_count_as_one_signer():
     known = seats(4)
     after(known, 103)
     with refused(Code.CERTIFICATE_INVALID, "one member"):

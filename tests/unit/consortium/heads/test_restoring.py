@@ -48,7 +48,7 @@ def test_a_node_whose_chain_must_be_replayed_signs_nothing_until_it_is():
     assert [head.checkpoint.size for head in node.sign()] == [5]
 
 
-def test_a_change_that_is_certified_is_behind():
+def test_a_certified_change_is_no_longer_pending():
     branch = Branch("a")
     node = restored(
         7,
@@ -137,13 +137,13 @@ def test_a_replaced_key_counts_once_the_block_that_endorsed_it_is_executed_again
     assert node.certified_size == 3
 
 
-def test_a_block_executed_again_to_another_head_than_the_certified_one_is_told():
+def test_a_block_executed_again_to_another_head_than_the_certified_one_is_reported():
     node = restored(3, newest=certified(Branch("ab@3"), 4, range(3)))
     node.execute()
     assert [each.checkpoint for each in node.contrary] == [Branch("ab@3").head(4)]
 
 
-def test_the_certificate_of_a_change_that_does_not_hold_is_asked_for_again():
+def test_an_invalid_certificate_of_a_change_is_requested_again():
     """Whatever made it, a node that starts is not kept out by a signature."""
     branch = Branch("a")
     node = restored(
@@ -160,7 +160,7 @@ def test_the_certificate_of_a_change_that_does_not_hold_is_asked_for_again():
 
 
 @pytest.mark.parametrize("newest", [b"no note", certified(Branch("a"), 6, range(3))])
-def test_a_newest_certificate_that_does_not_hold_is_made_anew(newest: bytes):
+def test_an_invalid_newest_certificate_is_rebuilt(newest: bytes):
     branch = Branch("a")
     node = restored(
         7,

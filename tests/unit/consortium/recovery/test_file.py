@@ -84,7 +84,7 @@ def test_statements_of_another_chain_or_epoch_are_refused(other):
         lambda content: content["members"].append(content["members"][0]),
     ],
 )
-def test_what_is_not_of_the_form_is_refused(change):
+def test_a_malformed_file_is_refused(change):
     with refused(Code.RECOVERY_INVALID):
         RecoveryFile.parse(altered(change))
 
@@ -126,7 +126,7 @@ def test_a_statement_is_signed_by_its_node_or_by_its_members_admin():
         SignedStatement.parse(signed.file.body)
 
 
-def test_a_statement_that_was_signed_by_somebody_else_spoils_the_recovery():
+def test_a_statement_that_was_signed_by_somebody_else_invalidates_the_recovery():
     foreign = statement("b", node_id="b-9")
     file = signed(recovery(statements=[statement("a"), foreign]), "abc")
     with refused(Code.STATEMENT_INVALID, "b-9"):

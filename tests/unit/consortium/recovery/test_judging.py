@@ -57,7 +57,7 @@ def test_a_quorum_of_members_opens_the_next_epoch_with_fresh_nodes_that_vote():
     assert [member.admins for member in after.members] == [m.admins for m in FOUR.members]
 
 
-def test_with_fewer_signatures_it_is_refused_and_told_to_be_a_new_genesis():
+def test_with_fewer_signatures_it_is_refused_and_a_new_genesis_is_advised():
     with refused(Code.RECOVERY_QUORUM, "2 members signed, 3 must"):
         judge(signed(FILE, "ab"), FOUR, CHAIN)
     assert "genesis create" in CATALOGUE[Code.RECOVERY_QUORUM].next_step
@@ -70,7 +70,7 @@ def test_with_more_signatures_it_is_refused_so_that_everybody_applies_the_same_b
         judge(signed(FILE, "abcd"), FOUR, CHAIN)
 
 
-def test_two_admins_of_one_member_are_one_voice():
+def test_two_admins_of_one_member_count_as_one_signer():
     (first, *others) = FOUR.members
     second = Admin("second", signer("a/second").key.public_key)
     two = replace(FOUR, members=(replace(first, admins=(*first.admins, second)), *others))
@@ -79,7 +79,7 @@ def test_two_admins_of_one_member_are_one_voice():
         judge(file, two, CHAIN)
 
 
-def test_nobody_signs_who_is_no_admin_of_a_certifying_member():
+def test_only_admins_of_certifying_members_may_sign():
     with refused(Code.RECOVERY_SIGNER, "x/admin"):
         judge(signed(FILE, "abx"), FOUR, CHAIN)
     (first, *others) = FOUR.members
@@ -117,7 +117,7 @@ def _with_node(node, others):
     return replace(FOUR, members=(replace(FOUR.members[0], nodes=(node,)), *others))
 
 
-def test_a_node_of_a_stranger_is_refused():
+def test_a_node_of_a_non_member_is_refused():
     file = signed(recovery(brought=[fresh(name) for name in "abcde"]), "abc")
     with refused(Code.RECOVERY_INVALID, "join file of e"):
         judge(file, FOUR, CHAIN)
@@ -146,7 +146,7 @@ def opened(world: World, file: RecoveryFile) -> RecoveryFile:
     return open_epoch(world, target, PARENT, CHAIN)
 
 
-def test_the_state_has_the_file_the_new_consortium_and_who_orders_and_buries_what_was():
+def test_the_state_records_the_file_the_new_consortium_the_voters_and_the_dead_ids():
     world, file = World.of(4), signed(FILE, "abc")
     opened(world, file)
     assert world.consortium == judge(file, FOUR, CHAIN)
@@ -240,7 +240,7 @@ def test_a_node_that_was_dead_before_stays_dead():
         opened(world, signed(FILE, "abc"))
 
 
-def test_others_cannot_order_than_the_file_names():
+def test_the_voters_must_be_those_that_the_file_names():
     world, file = World.of(4), signed(FILE, "abc")
     target = configuration_of(load_configuration(world), file)
     for other in (

@@ -68,7 +68,7 @@ def test_every_claim_that_fails_is_named(spoilt: NodeChain, sentence: str) -> No
     assert result.to_json()["ok"] is False
 
 
-def test_the_table_tells_every_claim() -> None:
+def test_the_table_lists_every_claim() -> None:
     text = rendered(CLEAN)
     for words in (
         "utility-1",

@@ -24,5 +24,5 @@ def test_without_a_kill_there_is_neither() -> None:
     assert timeline.longest_pause is None
 
 
-def test_without_acknowledgements_after_the_kill_there_is_no_pause_to_tell() -> None:
+def test_without_acknowledgements_after_the_kill_there_is_no_pause_to_report() -> None:
     assert Timeline([1.0, 2.0], killed_at=3.0).longest_pause is None

@@ -80,7 +80,7 @@ def test_a_folder_in_use_is_refused(folder: Path) -> None:
     assert raised.value.code is Code.DATA_IN_USE
 
 
-def test_what_is_no_data_folder_is_refused(tmp_path: Path) -> None:
+def test_a_path_that_is_no_data_folder_is_refused(tmp_path: Path) -> None:
     with pytest.raises(LedgerError) as raised:
         audit_folder(tmp_path)
     assert raised.value.code is Code.CONFIG_INVALID
@@ -96,7 +96,7 @@ def test_a_folder_in_the_place_of_a_file_is_found(name: str, folder: Path) -> No
 
 
 @pytest.mark.parametrize("scratch", ["", "chain", "not/there"])
-def test_a_place_to_work_in_within_the_folder_is_refused(scratch: str, folder: Path) -> None:
+def test_a_scratch_directory_inside_the_folder_is_refused(scratch: str, folder: Path) -> None:
     """Within the folder the copy would hold itself, and the folder would be changed."""
     before = everything(folder)
     with pytest.raises(LedgerError) as raised:
@@ -105,7 +105,7 @@ def test_a_place_to_work_in_within_the_folder_is_refused(scratch: str, folder: P
     assert everything(folder) == before
 
 
-def test_a_wrong_byte_of_a_header_is_named_with_its_height_key_and_place(folder: Path) -> None:
+def test_a_wrong_byte_of_a_header_is_named_with_its_height_key_and_location(folder: Path) -> None:
     edit(folder, "chain", header_key(40), flipped(100))
     first = first_finding(audit_folder(folder))
     assert (first.height, first.key, first.first, first.end) == (40, header_key(40), 100, 101)
@@ -194,7 +194,7 @@ def test_a_table_damaged_on_the_disk_is_found(folder: Path, fraction: float) -> 
     assert "cannot be read" in first_finding(audit_folder(folder)).problem
 
 
-def test_whatever_the_state_kept_it_is_the_same_chain(tmp_path: Path) -> None:
+def test_the_chain_is_the_same_however_much_state_was_retained(tmp_path: Path) -> None:
     for kept in (1, 5, 500):
         chain = Chain.create(tmp_path / str(kept), kept_heights=kept)
         chain.grow(30)
@@ -221,7 +221,7 @@ def test_the_command_needs_a_stopped_node(run: Run, folder: Path) -> None:  # no
     assert json.loads(result.stderr)["code"] == "DATA_IN_USE"
 
 
-def test_scratch_space_is_where_it_was_said(folder: Path, tmp_path: Path) -> None:
+def test_scratch_space_is_created_at_the_given_path(folder: Path, tmp_path: Path) -> None:
     with pytest.raises(LedgerError, match="nothing can be put into") as raised:
         audit_folder(folder, scratch=tmp_path / "nowhere")
     assert raised.value.code is Code.CONFIG_INVALID

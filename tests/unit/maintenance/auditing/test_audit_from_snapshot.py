@@ -92,7 +92,7 @@ def test_it_is_sound_and_says_where_it_began(folder: Path) -> None:
         (b"sidentity/utility/admin", 100),
     ],
 )
-def test_what_is_wrong_is_still_found(folder: Path, key: bytes, height: int | None) -> None:
+def test_damage_is_still_found(folder: Path, key: bytes, height: int | None) -> None:
     edit(folder, "chain", key, flipped(3))
     first = first_finding(audit_folder(folder))
     assert first.key == key
@@ -109,7 +109,7 @@ def test_a_page_that_the_newest_state_needs_is_found(folder: Path) -> None:
 
 @pytest.mark.parametrize("kind", [b"n", b"g", RECEIPTS_FROM_KEY])
 @pytest.mark.parametrize("change", [flipped(4), lambda _: None], ids=["flipped", "lost"])
-def test_what_the_node_keeps_of_older_heights_is_held_against_its_blocks(
+def test_retained_older_state_is_checked_against_its_blocks(
     kind: bytes, change: Callable[[bytes], bytes | None], folder: Path
 ) -> None:
     """Not what the newest state needs: what is proven of an older one, and what is let go by."""
@@ -133,7 +133,7 @@ def test_without_its_snapshot_it_cannot_be_audited(folder: Path) -> None:
     assert "is missing" in first_finding(audit_folder(folder)).problem
 
 
-def test_another_chain_s_snapshot_is_not_begun_with(folder: Path, tmp_path: Path) -> None:
+def test_an_audit_does_not_start_from_another_chains_snapshot(folder: Path, tmp_path: Path) -> None:
     chain = Chain.create(tmp_path / "third", lifetime_us=LIFETIME_US)
     chain.grow(99)
     chain.configuration()

@@ -95,7 +95,7 @@ def other_signature(raw: bytes) -> bytes:
         (members_key(CHANGES[1]), lambda _: None, CHANGES[1]),
     ],
 )
-def test_what_is_wrong_is_named_with_its_height(
+def test_damage_is_named_with_its_height(
     folder: Path, key: bytes, change: Callable[[bytes], bytes | None], height: int
 ) -> None:
     edit(folder, "heads", key, change)
@@ -105,7 +105,7 @@ def test_what_is_wrong_is_named_with_its_height(
     assert report.findings.count == 1
 
 
-def test_a_certificate_by_those_who_came_after_is_found(folder: Path) -> None:
+def test_a_certificate_by_later_witnesses_is_found(folder: Path) -> None:
     """Of the same head, by the witness whom the change brought in."""
     chain = Chain.open(folder)
     size = CHANGES[0] + 1
@@ -143,7 +143,7 @@ def test_a_signed_head_of_another_history_is_found(folder: Path) -> None:
     assert (finding.height, finding.store) == (19, "head.mark")
 
 
-def test_every_kind_of_damage_to_what_was_signed_is_found_or_nothing_rests_on_it(
+def test_all_damage_to_signed_data_is_found_unless_nothing_depends_on_it(
     sound_heads: Path, tmp_path: Path
 ) -> None:
     copy_folder(sound_heads, tmp_path / "opened")

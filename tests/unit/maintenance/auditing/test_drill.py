@@ -22,7 +22,7 @@ def exercises(sound: Path) -> list[dict[str, Any]]:
     return list(json.loads(result.stdout))
 
 
-def test_every_damage_is_found_but_to_what_nothing_rests_on(exercises: list[dict[str, Any]]):
+def test_all_damage_is_found_unless_nothing_depends_on_it(exercises: list[dict[str, Any]]):
     missed = {exercise["damaged"] for exercise in exercises if not exercise["found_by"]}
     assert missed <= ADVICE.keys()
     assert {e["found_by"] for e in exercises} == {"start-up", "audit", None}

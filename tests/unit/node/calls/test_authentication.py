@@ -69,7 +69,7 @@ def refused(call: Any, *arguments: Any) -> LedgerError:
     return error.value
 
 
-def test_an_identity_is_let_in_only_while_it_is_valid(town: Town):
+def test_an_identity_is_authenticated_only_while_it_is_valid(town: Town):
     town.put(valid_from_us=START_US + HOUR_US, valid_until_us=START_US + 2 * HOUR_US)
     authenticator = town.authenticator()
     assert refused(town.enter, authenticator).code is Code.IDENTITY_NOT_VALID
@@ -81,7 +81,7 @@ def test_an_identity_is_let_in_only_while_it_is_valid(town: Town):
     assert refused(town.enter, authenticator).code is Code.IDENTITY_NOT_VALID
 
 
-def test_a_stream_ends_when_its_callers_time_is_over(town: Town):
+def test_a_stream_ends_when_its_callers_validity_expires(town: Town):
     town.put(valid_until_us=START_US + HOUR_US)
     caller = town.enter(town.authenticator())
     caller.recheck()
@@ -89,7 +89,7 @@ def test_a_stream_ends_when_its_callers_time_is_over(town: Town):
     assert refused(caller.recheck).code is Code.IDENTITY_NOT_VALID
 
 
-def test_a_refusal_over_time_says_by_which_clock(town: Town):
+def test_a_refusal_for_expiry_names_the_clock_that_was_used(town: Town):
     town.put()
     authenticator, made_us = town.authenticator(), town.now_us
     key = signer(NAME).key
@@ -116,7 +116,7 @@ def test_a_stream_ends_when_its_caller_is_revoked_or_changes_its_key(town: Town)
     assert refused(caller.recheck).code is Code.IDENTITY_REVOKED
 
 
-def test_nobody_of_a_removed_member_is_let_in_and_its_streams_end(town: Town):
+def test_nobody_of_a_removed_member_is_authenticated_and_its_streams_end(town: Town):
     town.put()
     caller = town.enter(town.authenticator())
     world = World(town.leaves)

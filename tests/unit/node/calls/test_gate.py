@@ -17,7 +17,7 @@ def test_a_call_too_many_is_refused_with_a_delay_and_leaves_room_for_the_next():
         pass
 
 
-def test_a_call_that_fails_leaves_its_place():
+def test_a_call_that_fails_releases_its_slot():
     gate = Gate(most=1)
     with pytest.raises(ZeroDivisionError), gate:
         raise ZeroDivisionError

@@ -147,7 +147,7 @@ async def check_health(
     return await method.stream_unary(requests or smallest(), CONTEXT)
 
 
-def test_nothing_of_a_refused_call_is_kept_by_whoever_keeps_how_it_ended() -> None:
+def test_the_error_of_a_refused_call_retains_nothing_of_the_call() -> None:
     health = Refusing()
     with pytest.raises(AbortedError) as ended:
         asyncio.run(check_health(health, port()))
@@ -166,7 +166,7 @@ class WithoutFiles:
     list = watch = check
 
 
-def test_a_call_that_finds_no_file_to_open_may_come_again() -> None:
+def test_a_call_that_runs_out_of_file_descriptors_may_be_retried() -> None:
     with pytest.raises(AbortedError):
         asyncio.run(check_health(WithoutFiles(), port()))
     assert "no more files" in CONTEXT.message
@@ -174,7 +174,7 @@ def test_a_call_that_finds_no_file_to_open_may_come_again() -> None:
 
 
 @looped
-async def test_a_connection_may_bring_the_largest_message_of_a_call_while_that_is_read() -> None:
+async def test_a_connection_may_send_a_calls_largest_message_while_it_is_being_read() -> None:
     """Calls that had no room let a device send 1.8 GB of other frames over one connection."""
     intake, read, waits, comes = port(), list[int](), list[int](), asyncio.Event()
 
@@ -193,7 +193,7 @@ async def test_a_connection_may_bring_the_largest_message_of_a_call_while_that_i
 
 
 @looped
-async def test_what_came_of_a_message_that_took_too_long_is_no_flood(
+async def test_the_bytes_of_a_message_that_timed_out_do_not_count_as_a_flood(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Every upload that timed out on a slow line brought its connection closer to its end."""
@@ -248,7 +248,7 @@ async def test_a_call_that_was_read_takes_no_more_room_than_its_request() -> Non
 @pytest.mark.parametrize(
     ("submits", "code"), [(True, Code.OUTCOME_UNKNOWN), (False, Code.OVERLOADED)]
 )
-def test_an_answer_that_finds_no_room_is_no_refusal_of_what_it_is_about(
+def test_an_answer_without_buffer_space_is_not_reported_as_a_refused_write(
     submits: bool, code: Code
 ) -> None:
     """The transactions are on the ledger by then."""
@@ -269,7 +269,9 @@ def test_an_answer_that_finds_no_room_is_no_refusal_of_what_it_is_about(
         ("ipv6:%5Bfe80::1%25eth0%5D", "ipv6:%5Bfe80::2%25eth0%5D", "ipv6:%5B::1%5D"),
     ],
 )
-def test_strangers_of_one_network_share_a_part(one: str, neighbour: str, stranger: str) -> None:
+def test_unauthenticated_callers_of_one_network_share_a_quota(
+    one: str, neighbour: str, stranger: str
+) -> None:
     assert network_of(one) == network_of(neighbour) != network_of(stranger)
 
 
@@ -289,7 +291,7 @@ def test_an_error_of_any_length_stays_within_what_grpc_carries(detail: str) -> N
         assert status_pb2.Status.FromString(context.status).message == context.message
 
 
-def test_a_short_detail_is_told_whole() -> None:
+def test_a_short_detail_is_returned_in_full() -> None:
     detail = "h\u00e9ight 7 of 5"
     assert detail in aborted(LedgerError(Code.HEIGHT_NOT_REACHED, detail)).message
 

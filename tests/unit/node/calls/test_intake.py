@@ -67,7 +67,7 @@ async def settled() -> None:
 
 @pytest.mark.parametrize("held", [MESSAGE, 0], ids=["silent", "read"])
 @looped
-async def test_whatever_others_have_open_a_party_gets_the_part_that_is_kept_for_it(
+async def test_a_party_gets_its_reserved_share_whatever_others_have_open(
     held: int,
 ) -> None:
     port = intake()
@@ -78,7 +78,7 @@ async def test_whatever_others_have_open_a_party_gets_the_part_that_is_kept_for_
     assert port._shares == {}
 
 
-def test_a_party_leaves_as_much_as_it_takes_of_what_is_kept_for_nobody() -> None:
+def test_a_party_leaves_as_much_of_the_unreserved_share_as_it_takes() -> None:
     parts = FairShares(800, lambda: 4)
     parts.take("greedy", 300)  # its own 100, and half of 400
     assert not parts.fits("greedy", 1)
@@ -98,7 +98,7 @@ async def test_a_caller_that_uses_up_its_share_is_refused_and_others_are_not() -
 
 
 @looped
-async def test_a_call_holds_no_more_than_has_come() -> None:
+async def test_a_call_is_charged_only_for_bytes_that_have_arrived() -> None:
     port = intake()
     async with AsyncExitStack() as calls:
         for _ in range(11):
@@ -136,7 +136,7 @@ async def test_open_calls_of_a_caller_are_bounded_however_little_they_send() -> 
         assert await outcome(port, "admin") == "let in"
 
 
-def test_answers_that_are_not_taken_are_bounded_and_one_of_any_size_passes() -> None:
+def test_unread_answers_are_bounded_and_one_of_any_size_passes() -> None:
     port = intake(each=20)
     caller, neighbour, stranger = (
         CallSender(name, party, lambda: None) for name, party in ("aa", "ba", "cb")
@@ -224,7 +224,7 @@ def make_room(room: OpenCall) -> None:
 
 @pytest.mark.parametrize("just_before", [leave, make_room])
 @looped
-async def test_who_goes_while_it_waits_leaves_nothing_behind(
+async def test_a_caller_that_leaves_while_waiting_leaves_nothing_behind(
     just_before: Callable[[OpenCall], None],
 ) -> None:
     port = intake(each=10, patience_s=FOR_EVER_S)

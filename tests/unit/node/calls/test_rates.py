@@ -22,14 +22,14 @@ class Clock:
         return self.now_s
 
 
-def test_two_seconds_worth_pass_at_once_and_no_more():
+def test_a_burst_of_two_seconds_worth_of_calls_passes_and_no_more():
     taken = Rates(Clock())
     assert taken.take(PUMP, 15, 10) == 15
     assert taken.take(PUMP, 15, 10) == 5
     assert taken.take(PUMP, 1, 10) == 0
 
 
-def test_the_least_rate_lets_a_command_ask_all_that_it_must_know():
+def test_the_lowest_rate_still_allows_all_the_calls_of_one_command():
     assert Rates(Clock()).take(PUMP, 100, RANGES["max_requests_per_s"][0]) == 100
 
 
@@ -39,7 +39,7 @@ def test_an_identity_takes_nothing_from_another():
     assert taken.take(TANK, 20, 10) == 20
 
 
-def test_who_is_refused_is_told_when_one_more_passes():
+def test_a_refused_caller_learns_when_the_next_call_will_pass():
     clock = Clock()
     taken = Rates(clock)
     taken.take(PUMP, 20, 10)

@@ -33,7 +33,7 @@ class Gate:
 
 
 @looped
-async def test_however_much_one_caller_asks_others_are_read_for() -> None:
+async def test_however_much_one_caller_reads_others_are_served() -> None:
     threads, gate = new_readers(), Gate()
     async with asyncio.TaskGroup() as calls:
         for _ in range(50):
@@ -45,7 +45,7 @@ async def test_however_much_one_caller_asks_others_are_read_for() -> None:
 
 
 @looped
-async def test_however_many_callers_a_party_has_others_are_read_for() -> None:
+async def test_however_many_callers_a_party_has_others_are_served() -> None:
     threads, gate = new_readers(), Gate()
     async with asyncio.TaskGroup() as calls:
         for number in range(50):
@@ -85,7 +85,7 @@ async def test_work_for_a_caller_who_left_ends_at_its_next_read(
 
 
 @looped
-async def test_a_read_takes_so_much_of_the_processor_and_no_more(
+async def test_the_processor_time_of_a_read_is_bounded(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(readers, "SECONDS_MAX", 0.0)
@@ -99,7 +99,7 @@ async def test_a_read_takes_so_much_of_the_processor_and_no_more(
 
 
 @looped
-async def test_what_is_scanned_for_one_answer_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_scan_for_one_answer_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(readers, "ANSWER_BYTES_MAX", 1000)
     threads = new_readers()
     await threads.run(sender(), check_read, 1000)

@@ -114,7 +114,7 @@ def test_whatever_a_request_is_full_of_few_parts_are_parsed(method: MethodDescri
     ],
     ids=["a number without end", "a part beyond the end", "no wire type", "an endless length"],
 )
-def test_what_cannot_be_counted_is_not_parsed(garbage: bytes) -> None:
+def test_a_request_whose_fields_cannot_be_counted_is_not_parsed(garbage: bytes) -> None:
     requests = request_type(METHODS["LedgerService.SubmitBatch"])
     with refused(Code.MALFORMED):
         requests.parse(garbage * UNCOUNTED_BYTES)
@@ -149,7 +149,9 @@ def append(*entries: Any) -> Any:
     ],
     ids=["the largest block", "the longest appends", "all kinds"],
 )
-def test_whatever_waits_for_a_peer_goes_in_messages_that_it_takes(queued: list[Any]) -> None:
+def test_everything_queued_for_a_peer_is_sent_in_messages_that_it_accepts(
+    queued: list[Any],
+) -> None:
     peer = Peer(NodeId("b"), Dialling("", None), peer_callbacks())
     for message in queued:
         peer.send(message)

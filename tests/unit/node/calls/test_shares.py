@@ -34,7 +34,7 @@ async def test_a_node_gets_its_share_however_much_it_asks_for() -> None:
 
 
 @looped
-async def test_what_cost_less_than_thought_is_given_back() -> None:
+async def test_an_overestimated_cost_is_refunded() -> None:
     clock = Clock()
     shares = clock.shares()
     for _ in range(1000):
@@ -42,7 +42,7 @@ async def test_what_cost_less_than_thought_is_given_back() -> None:
         shares.take(BUSY, -BURST_S)
 
 
-def test_nothing_is_saved_up_beyond_what_may_come_at_once() -> None:
+def test_unused_share_accumulates_only_up_to_the_burst_size() -> None:
     clock = Clock()
     shares = clock.shares()
     clock.now_s = 1e6

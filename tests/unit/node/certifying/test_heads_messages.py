@@ -16,7 +16,7 @@ MANY, LIAR = 13, 12
 
 @pytest.mark.parametrize(("count", "messages"), [(4, 12), (7, 42), (8, 14), (MANY, 24)])
 @looped
-async def test_each_pair_of_few_witnesses_but_of_many_each_with_the_leader_exchanges_a_message(
+async def test_few_witnesses_exchange_messages_pairwise_and_many_through_the_leader(
     count: int, messages: int
 ) -> None:
     network = Network(count)
@@ -40,7 +40,7 @@ async def test_a_leader_that_passes_nothing_on_keeps_no_head_from_being_certifie
 
 
 @looped
-async def test_whom_the_leader_passes_nothing_on_to_is_sent_heads_by_the_others() -> None:
+async def test_a_node_that_the_leader_skips_is_sent_heads_by_the_others() -> None:
     network = Network(MANY)
     network.nodes[5].late_s = 0.001
     async with network.running():
@@ -107,7 +107,7 @@ async def test_signatures_that_a_leader_invents_hold_up_nothing() -> None:
 
 
 @looped
-async def test_who_signs_another_history_for_one_of_many_is_named_by_it() -> None:
+async def test_a_witness_that_signs_another_history_for_one_of_many_nodes_is_named_by_it() -> None:
     """Also when the leader had enough signatures of the true one before the liar's came."""
     network = Network(MANY, sign_again_s=0.5)
     async with network.running():

@@ -105,14 +105,14 @@ def test_nonsense_costs_one_answer_and_the_next_node_is_asked():
     assert node.certified_size == MISSED + 1
 
 
-def test_a_certificate_of_another_history_is_for_the_keeper_to_judge():
+def test_a_certificate_of_another_history_is_passed_to_the_keeper():
     node = behind()
     ask(node, Other(partial(same, [certificate(Branch("b"), 2)])))
     assert node.contrary
     assert not node.certified_size
 
 
-def test_what_holds_before_nonsense_counts():
+def test_valid_certificates_before_a_malformed_one_count():
     node = behind()
     other = Other(
         lambda after_size: [*honest(after_size)[:3], b"nonsense"] if after_size < 9 else []

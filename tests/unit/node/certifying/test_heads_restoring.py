@@ -57,7 +57,7 @@ def test_it_begins_at_the_last_change_up_to_which_all_are_certified(
     assert first == sets[expected[0] - 1]
 
 
-def test_changes_of_the_epoch_before_do_not_count(world: World, book: HeadBook) -> None:
+def test_changes_of_the_previous_epoch_do_not_count(world: World, book: HeadBook) -> None:
     genesis = witness_set(world.genesis.consortium)
     first, changes = open_changes(book, genesis, 4)
     assert first == genesis

@@ -22,14 +22,14 @@ def test_an_address_is_barred_for_longer_each_time():
     assert (lasted_s[0], lasted_s[-1]) == (FIRST_S, LAST_S)
 
 
-def test_what_else_a_barred_address_had_under_way_does_not_count_again():
+def test_other_floods_under_way_from_a_barred_address_do_not_count_again():
     barring = Barring()
     barring.bar(ONE, 0)
     barring.bar(ONE, FIRST_S / 2)
     assert barring.barred("peers", FIRST_S) == frozenset()
 
 
-def test_after_a_long_peace_it_is_the_first_time_again():
+def test_after_a_long_quiet_period_the_bar_starts_at_its_shortest_again():
     barring = Barring()
     barring.bar(ONE, 0)
     barring.bar(ONE, FIRST_S)
@@ -46,7 +46,7 @@ def test_an_address_is_barred_from_the_port_that_it_floods():
     assert barring.barred("clients", 0) == frozenset()
 
 
-def test_of_very_many_the_newest_are_barred():
+def test_of_too_many_addresses_the_newest_stay_barred():
     barring = Barring()
     for number in range(1_000):
         barring.bar(("peers", number.to_bytes(4, "big")), 0)

@@ -45,23 +45,23 @@ def peers(of: list[Connection]) -> set[str]:
     return {each.peer for each in of}
 
 
-def test_nobody_is_hung_up_on_while_there_is_room():
+def test_nobody_is_disconnected_while_there_is_room():
     assert surplus(connections(PORT.calm), set(), PORT) == []
 
 
-def test_of_strangers_the_oldest_go_first():
+def test_the_oldest_unauthenticated_connections_are_closed_first():
     ended = surplus(connections(PORT.calm + 3), set(), PORT)
     assert set(ended) == set(connections(3))
 
 
-def test_the_address_with_the_most_strangers_makes_the_room():
+def test_the_address_with_the_most_unauthenticated_connections_loses_one():
     honest = connections(5, network=OTHER)
     crowd = connections(PORT.most - 5, first=5)
     ended = surplus([*honest, *crowd], set(), PORT)
     assert set(ended) == set(crowd[: PORT.most - PORT.calm])
 
 
-def test_whoever_made_a_call_stays_however_many_strangers_come_from_the_same_address():
+def test_a_caller_stays_however_many_unauthenticated_connections_share_its_address():
     honest = connections(20)
     strangers = connections(PORT.most - 20, first=20)
     ended = surplus([*honest, *strangers], peers(honest), PORT)
@@ -83,12 +83,12 @@ def test_an_address_that_fills_the_port_with_calls_of_its_own_keeps_its_part_of_
     assert len(crowd) - len(ended) >= PORT.of_address
 
 
-def test_a_port_of_a_name_listens_at_all_its_hosts_and_divides_its_connections():
+def test_a_port_bound_to_a_name_listens_on_all_its_hosts_and_divides_its_connections():
     port = Port.at("clients", "localhost:7101", most=80, address_percent=50)
     assert port.most_at_host * len(port.hosts) <= port.most
 
 
-def test_a_port_of_a_name_without_a_host_is_an_error_of_the_settings(monkeypatch):
+def test_a_listen_name_without_a_host_is_a_configuration_error(monkeypatch):
     def unknown(*_: object, **__: object) -> None:
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
@@ -98,7 +98,7 @@ def test_a_port_of_a_name_without_a_host_is_an_error_of_the_settings(monkeypatch
     assert refused.value.code is Code.CONFIG_INVALID
 
 
-def test_a_port_of_a_name_that_no_resolver_takes_is_one_too():
+def test_a_listen_name_that_no_resolver_accepts_is_a_configuration_error():
     with pytest.raises(LedgerError) as refused:
         Port.at("clients", "a..b:7101", most=80, address_percent=50)
     assert refused.value.code is Code.CONFIG_INVALID
@@ -132,7 +132,7 @@ def test_open_connections_are_found_in_the_order_they_came_and_can_be_ended(list
     assert lookup.look() == []
 
 
-def test_a_number_that_is_another_file_by_now_is_left_alone():
+def test_a_descriptor_reused_for_another_file_is_left_alone():
     here, there = socket.socketpair()
     with closing(here), closing(there):
         gone = Connection(here.fileno(), os.fstat(there.fileno()).st_ino, "clients", "", CROWD)
@@ -169,7 +169,7 @@ async def flood(writer: asyncio.StreamWriter) -> None:
         await asyncio.sleep(0)
 
 
-def test_what_an_address_brings_beside_calls_counts_over_one_connection_after_another():
+def test_bytes_outside_calls_are_counted_across_the_connections_of_an_address():
     floods, part = Floods(), EXTRA_BYTES // 4
     neighbour = connection(100, OTHER)
     for each in connections(4):
@@ -178,7 +178,7 @@ def test_what_an_address_brings_beside_calls_counts_over_one_connection_after_an
     assert floods.count({last: 1, neighbour: part}, 0.0) == {last}
 
 
-def test_what_calls_explain_later_does_not_count():
+def test_bytes_that_calls_account_for_later_do_not_count():
     floods, (one, other) = Floods(), connections(2)
     assert floods.count({one: EXTRA_BYTES}, 0.0) == set()
     assert floods.count({one: 0}, 0.0) == set()
@@ -192,13 +192,13 @@ def test_a_gateway_that_goes_on_sending_without_a_right_to_does_not_flood():
         assert floods.count({gateway: refused << 16}, refused / 20) == set()
 
 
-def test_what_came_long_ago_does_not_count():
+def test_bytes_received_long_ago_do_not_count():
     floods, (one, other) = Floods(), connections(2)
     assert floods.count({one: EXTRA_BYTES}, 0.0) == set()
     assert floods.count({one: EXTRA_BYTES, other: EXTRA_BYTES}, 3600.0) == set()
 
 
-def test_who_was_barred_is_let_in_again_though_no_file_can_be_opened_at_that_moment(
+def test_a_bar_is_lifted_even_when_no_file_can_be_opened_at_that_moment(
     monkeypatch: pytest.MonkeyPatch,
 ):
     now_s, listed = 1_000.0, connections_module.listening_sockets
@@ -228,7 +228,7 @@ def test_who_was_barred_is_let_in_again_though_no_file_can_be_opened_at_that_mom
 
 
 @looped
-async def test_a_stranger_that_sends_without_end_is_hung_up_on_but_no_client_and_no_node():
+async def test_an_unauthenticated_flooder_is_disconnected_but_no_client_and_no_node():
     reading = Reading()
     servers = [await asyncio.start_server(reading.serve, "127.0.0.1", 0) for _ in range(2)]
     for_clients, for_nodes = (server.sockets[0].getsockname()[1] for server in servers)

@@ -310,7 +310,7 @@ def test_the_kernel_gives_all_new_connections_to_the_server_that_takes_over():
                 previous.accept()
 
 
-def test_strangers_who_connect_while_credentials_change_do_not_end_a_node():
+def test_unauthenticated_connections_during_a_credential_change_do_not_stop_a_node():
     """Servers that are given new credentials while they run die after 200 to 13,000 of them."""
     with (
         running(SERVER) as (server, address),
@@ -320,7 +320,7 @@ def test_strangers_who_connect_while_credentials_change_do_not_end_a_node():
             assert server.poll() is None, "it died"
 
 
-def test_what_nobody_reads_stays_with_the_sender():
+def test_unread_data_stays_with_the_sender():
     with running(DEAF_SERVER) as (server, (host, port)):
         with grpc.insecure_channel(f"{host}:{port}") as channel:
             call = channel.stream_stream("/deaf/listen", None, None)

@@ -31,7 +31,7 @@ def leading(node: Led) -> None:
     node.lead()
 
 
-def test_who_does_not_lead_hands_nothing_over_and_names_who_does() -> None:
+def test_a_non_leader_hands_nothing_over_and_names_the_leader() -> None:
     async def story(node: Led, duties: Duties) -> None:
         node.take_block(b"one")
         with pytest.raises(LedgerError) as refused:
@@ -41,7 +41,7 @@ def test_who_does_not_lead_hands_nothing_over_and_names_who_does() -> None:
     run_story(story)
 
 
-def test_leadership_goes_to_whom_the_operator_names_and_the_answer_says_who_leads() -> None:
+def test_leadership_goes_to_the_named_node_and_the_answer_names_the_leader() -> None:
     async def story(node: Led, duties: Duties) -> None:
         leading(node)
         handing = asyncio.create_task(duties.transfer(BEFORE))
@@ -54,7 +54,7 @@ def test_leadership_goes_to_whom_the_operator_names_and_the_answer_says_who_lead
 
 
 @pytest.mark.parametrize("to", [NodeId("stranger"), ME])
-def test_leadership_does_not_go_to_who_has_no_other_vote(to: NodeId) -> None:
+def test_leadership_goes_only_to_another_voter(to: NodeId) -> None:
     async def story(node: Led, duties: Duties) -> None:
         leading(node)
         with pytest.raises(LedgerError) as refused:
@@ -65,7 +65,7 @@ def test_leadership_does_not_go_to_who_has_no_other_vote(to: NodeId) -> None:
     run_story(story)
 
 
-def test_a_transfer_that_nobody_takes_up_is_told_as_failed() -> None:
+def test_a_transfer_that_nobody_takes_up_is_reported_as_failed() -> None:
     async def story(node: Led, duties: Duties) -> None:
         leading(node)
         with pytest.raises(LedgerError) as refused:
@@ -104,7 +104,7 @@ def test_of_two_whose_clocks_are_far_apart_the_one_that_is_behind_leads(behind_s
     run_story(story)
 
 
-def test_draining_waits_for_what_was_begun() -> None:
+def test_draining_waits_for_work_in_progress() -> None:
     async def story(node: Led, duties: Duties) -> None:
         node.connect()
         node.take_block(b"one")
@@ -119,7 +119,7 @@ def test_draining_waits_for_what_was_begun() -> None:
     run_story(story)
 
 
-def test_a_node_without_which_nothing_is_ordered_is_not_safe_to_stop() -> None:
+def test_a_node_that_the_quorum_depends_on_is_not_safe_to_stop() -> None:
     async def story(node: Led, duties: Duties) -> None:
         node.connect()
         node.take_block(b"one")

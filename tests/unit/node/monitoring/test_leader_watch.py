@@ -50,7 +50,7 @@ def test_the_alarm_ends_when_the_transaction_is_ordered(settled: Pending | None)
 
 
 @pytest.mark.parametrize("after", [(2, "another"), None])
-def test_a_new_leader_does_not_answer_for_the_one_before(after: tuple[int, str] | None):
+def test_a_new_leader_is_not_blamed_for_its_predecessor(after: tuple[int, str] | None):
     alarm = OrderAlarm(WITHIN_S)
     alarm.look(0, LED, waiting(0))
     assert not alarm.look(10, after, waiting(0))
@@ -68,7 +68,7 @@ def turns(alarm: OrderAlarm, *leaders: str, each_s: int = 3) -> list[str]:
     return named
 
 
-def test_who_leads_again_and_again_without_ordering_answers_for_all_its_terms():
+def test_a_node_that_leads_repeatedly_without_ordering_is_blamed_for_all_its_terms():
     leaders = ["liar", "a", "liar", "b", "liar", "c", "liar", "d", "liar"]
     assert turns(OrderAlarm(WITHIN_S), *leaders) == [""] * 6 + ["liar", "", "liar"]
 
@@ -80,7 +80,7 @@ def test_an_alarm_says_how_often_the_leader_led():
     assert "has been pending for 12 s in 4 terms" in alarm.standing.sentence
 
 
-def test_a_row_of_leaders_that_order_nothing_is_listed_though_none_had_all_its_time():
+def test_successive_leaders_that_order_nothing_are_listed_though_none_reached_the_bound():
     alarm = OrderAlarm(WITHIN_S)
     assert turns(alarm, *"abcd") == [""] * 4
     assert alarm.shared.endswith(
@@ -90,7 +90,7 @@ def test_a_row_of_leaders_that_order_nothing_is_listed_though_none_had_all_its_t
     assert alarm.shared == ""
 
 
-def test_a_leader_that_was_left_has_all_its_time_when_it_comes_back():
+def test_an_abandoned_leader_gets_the_full_time_when_it_comes_back():
     alarm = OrderAlarm(WITHIN_S)
     assert turns(alarm, "before", each_s=10) == ["before"]
     alarm.begin_anew("before")
@@ -123,7 +123,7 @@ def test_a_node_that_stays_behind_looks_for_each_transaction_anew():
     assert alarm.look(60, LED, later, committed=3_000, executed=2_000)
 
 
-def test_a_leader_has_longer_for_what_came_to_a_pool_that_others_had_filled():
+def test_a_leader_has_longer_for_a_transaction_that_entered_a_pool_filled_by_others():
     alarm, behind = OrderAlarm(WITHIN_S), replace(waiting(0), backlog_s=2.5)
     alarm.look(0, LED, behind, nodes=4)
     assert not alarm.look(19, LED, behind, nodes=4)
@@ -150,7 +150,7 @@ def test_a_call_counts_while_it_is_repeated_and_only_against_the_leadership_it_n
         (Configuration((A, B, C), outgoing=(C, D)), {A, C, D}, True),
     ],
 )
-def test_enough_is_a_majority_of_all_who_order(
+def test_enough_callers_means_a_majority_of_all_ordering_nodes(
     configuration: Configuration, callers: Collection[NodeId], so: bool
 ):
     assert enough(configuration, callers) is so
@@ -177,7 +177,7 @@ def run_story(story: Callable[[Led, LeaderWatch, list[float]], None]) -> None:
     asyncio.run(run())
 
 
-def test_who_is_alarmed_alone_goes_on_following() -> None:
+def test_a_node_that_is_alarmed_alone_keeps_following() -> None:
     def story(node: Led, watching: LeaderWatch, now: list[float]) -> None:
         node.connect()
         node.take_block(b"one")
@@ -201,7 +201,7 @@ def executed(node: Led, height: int, arrived_s: float, time_s: float, *transacti
     return SimpleNamespace(header=header, transactions=transactions)
 
 
-def test_who_sees_the_leader_hold_back_block_time_calls_for_another() -> None:
+def test_a_node_that_sees_the_leader_hold_back_block_time_calls_for_another() -> None:
     def story(node: Led, watching: LeaderWatch, _: list[float]) -> None:
         node.connect()
         node.take_block(b"one")
@@ -216,7 +216,7 @@ def test_who_sees_the_leader_hold_back_block_time_calls_for_another() -> None:
     run_story(story)
 
 
-def test_who_withholds_the_leaders_blocks_says_so_and_not_that_it_orders_nothing(
+def test_a_node_that_withholds_the_leaders_blocks_reports_that_and_not_a_stalled_leader(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     def story(node: Led, watching: LeaderWatch, now: list[float]) -> None:
@@ -246,7 +246,7 @@ def test_a_block_without_transactions_has_its_parents_time_and_says_nothing() ->
     run_story(story)
 
 
-def test_who_calls_with_a_majority_hears_the_leader_no_more_for_a_while_and_then_again() -> None:
+def test_a_node_that_calls_with_a_majority_ignores_the_leader_for_a_while() -> None:
     async def story() -> None:
         node, now = Led(), [0.0]
         watching = watch(node, now)
@@ -265,7 +265,7 @@ def test_who_calls_with_a_majority_hears_the_leader_no_more_for_a_while_and_then
     asyncio.run(story())
 
 
-def test_a_leader_that_a_majority_left_is_not_accused_at_once_when_it_comes_back() -> None:
+def test_a_leader_that_a_majority_abandoned_is_not_accused_at_once_when_it_comes_back() -> None:
     def story(node: Led, watching: LeaderWatch, now: list[float]) -> None:
         node.connect()
         node.take_block(b"one")
@@ -298,7 +298,7 @@ def test_others_calls_do_not_make_a_node_leave_a_leader_it_has_nothing_against()
     run_story(story)
 
 
-def test_who_hears_no_leader_for_long_calls_along_with_those_whom_one_leads() -> None:
+def test_a_node_long_without_a_leader_joins_the_calls_of_nodes_that_have_one() -> None:
     def story(node: Led, watching: LeaderWatch, _now: list[float]) -> None:
         node.connect()
         peer = node.replica.transport.peers[BEFORE]
@@ -343,7 +343,7 @@ def test_a_leader_hands_over_when_a_majority_calls() -> None:
     asyncio.run(story())
 
 
-def test_a_node_that_does_something_again_and_again_is_named_until_it_stops():
+def test_a_node_that_misbehaves_repeatedly_is_named_until_it_stops():
     alarm = RepeatAlarm(within_s=60, times=5)
     raised = [alarm.note(at_s, A) for at_s in (0, 10, 10, 20, 30, 40)]
     assert raised == [False] * 4 + [True, False]
@@ -351,12 +351,12 @@ def test_a_node_that_does_something_again_and_again_is_named_until_it_stops():
     assert alarm.standing(100) == {}
 
 
-def test_what_each_node_does_now_and_then_names_nobody():
+def test_occasional_misbehaviour_names_nobody():
     alarm = RepeatAlarm(within_s=60, times=5)
     assert not any(alarm.note(at_s, node) for at_s, node in enumerate([A, B, C, D] * 4))
 
 
-def test_who_claims_to_lead_without_votes_is_named_by_status():
+def test_a_node_that_claims_to_lead_without_votes_is_named_by_status():
     def story(node: Led, watching: LeaderWatch, now: list[float]) -> None:
         for _ in range(60):
             node.replica.step(Heartbeat(BEFORE, ME, Term(9), Index(0), 1))

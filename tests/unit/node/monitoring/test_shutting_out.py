@@ -56,7 +56,7 @@ async def test_a_member_is_shut_out_at_once_and_after_a_restart(tmp_path: Path) 
 
 
 @looped
-async def test_whoever_leaves_too_few_to_order_is_warned(tmp_path: Path) -> None:
+async def test_a_shut_out_that_leaves_too_few_to_order_gives_a_warning(tmp_path: Path) -> None:
     shutting_out = running(tmp_path)
     await shutting_out.shut_out(THEIRS)
     assert shutting_out.warnings() == [
@@ -68,7 +68,7 @@ async def test_whoever_leaves_too_few_to_order_is_warned(tmp_path: Path) -> None
 
 
 @looped
-async def test_a_node_shuts_out_neither_itself_nor_whom_nobody_knows(tmp_path: Path) -> None:
+async def test_a_node_shuts_out_neither_itself_nor_an_unknown_member(tmp_path: Path) -> None:
     shutting_out = running(tmp_path)
     with refused(Code.BAD_REQUEST, "mine runs this node"):
         await shutting_out.shut_out(MINE)
@@ -96,7 +96,7 @@ async def test_a_running_node_follows_its_file(tmp_path: Path) -> None:
     ],
 )
 @looped
-async def test_a_name_that_is_no_members_is_warned_of_unless_the_ledger_removed_it(
+async def test_an_unknown_member_name_gives_a_warning_unless_the_ledger_removed_it(
     tmp_path: Path, name: str, warnings: list[str]
 ) -> None:
     change(tmp_path, name)
@@ -113,7 +113,7 @@ async def test_a_file_that_cannot_be_read_changes_nothing_and_ends_no_node(tmp_p
     assert shutting_out.members == [THEIRS]
 
 
-def test_what_root_writes_is_given_to_whoever_has_the_folder(
+def test_a_file_written_by_root_is_given_to_the_folders_owner(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     given = list[object]()

@@ -5,7 +5,7 @@ from twinledger.node.ordering.replica import Arrivals
 SECOND_US = 1_000_000
 
 
-def test_nobody_hides_when_an_entry_came_behind_thousands_of_others() -> None:
+def test_thousands_of_earlier_entries_do_not_hide_when_an_entry_arrived() -> None:
     arrivals = Arrivals()
     for index in range(1, 20_001):
         arrivals.note(index, index * SECOND_US // 1000)
@@ -15,7 +15,7 @@ def test_nobody_hides_when_an_entry_came_behind_thousands_of_others() -> None:
     assert len(arrivals._marks) == 1
 
 
-def test_an_entry_came_at_most_a_second_later_than_is_said() -> None:
+def test_an_entry_arrived_at_most_a_second_later_than_recorded() -> None:
     arrivals = Arrivals()
     for index, now_us in ((5, 0), (7, 999_999), (8, 1_000_000)):
         arrivals.note(index, now_us)

@@ -20,7 +20,7 @@ def length(bans: LeaderBans) -> int:
     return ticks
 
 
-def test_a_node_that_was_left_leads_in_no_term_but_its_vote_counts():
+def test_a_banned_node_leads_in_no_term_but_its_vote_counts():
     bans = LeaderBans()
     bans.begin(BEFORE)
     assert bans.refuses(HEARTBEAT)
@@ -29,14 +29,14 @@ def test_a_node_that_was_left_leads_in_no_term_but_its_vote_counts():
     assert not bans.refuses(Heartbeat(OTHER, ME, Term(9), Index(0), 1))
 
 
-def test_a_node_is_defied_for_longer_each_time_up_to_a_bound():
+def test_a_node_is_banned_for_longer_each_time_up_to_a_bound():
     bans = LeaderBans()
     lengths = [length(bans) for _ in range(7)]
     assert lengths[:3] == [3_000, 6_000, 12_000]
     assert lengths[-1] == lengths[-2] == 48_000
 
 
-def test_all_are_heard_again_when_nobody_leads_for_long():
+def test_all_bans_are_lifted_when_nobody_leads_for_long():
     bans = LeaderBans()
     bans.begin(BEFORE)
     for _ in range(59):
@@ -46,7 +46,7 @@ def test_all_are_heard_again_when_nobody_leads_for_long():
     assert not bans.refuses(CAMPAIGN)
 
 
-def test_a_moment_without_a_leader_ends_nothing():
+def test_a_moment_without_a_leader_lifts_no_ban():
     bans = LeaderBans()
     bans.begin(BEFORE)
     for _ in range(10):

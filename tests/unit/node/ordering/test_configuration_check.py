@@ -35,7 +35,7 @@ def test_a_node_nobody_agreed_on_is_refused(chain: Chain) -> None:
         assert check(NOW, target) is Verdict.REFUSE
 
 
-def test_what_the_ledger_calls_for_is_accepted(chain: Chain) -> None:
+def test_a_configuration_that_the_ledger_decided_is_accepted(chain: Chain) -> None:
     check = ConfigurationCheck(chain.stores.chain, b"")
     left = Configuration((NODE,), removed=(STRANGER,))
     assert check(Configuration((NODE, STRANGER)), left) is Verdict.ACCEPT

@@ -12,7 +12,7 @@ from twinledger.node.ordering.feed import Feed
 ID = TransactionId(bytes(32))
 
 
-def test_everyone_who_waits_for_a_transaction_is_told_once():
+def test_everyone_who_waits_for_a_transaction_is_notified_once():
     feed, heard = Feed[str](0), list[str]()
     feed.subscribe(ID, lambda outcome: heard.append("first " + outcome))
     feed.subscribe(ID, lambda outcome: heard.append("second " + outcome))
@@ -21,7 +21,7 @@ def test_everyone_who_waits_for_a_transaction_is_told_once():
     assert heard == ["first done", "second done"]
 
 
-def test_who_no_longer_waits_is_not_told_and_not_kept():
+def test_a_waiter_that_left_is_not_notified_and_not_kept():
     feed, heard = Feed[str](0), list[str]()
     feed.subscribe(ID, heard.append)
     feed.unsubscribe(ID, heard.append)
@@ -34,7 +34,7 @@ def test_a_height_that_was_reached_is_not_waited_for():
     asyncio.run(Feed[str](7).reached(7))
 
 
-def test_who_waits_for_a_height_wakes_when_it_is_reached_and_not_before():
+def test_a_waiter_for_a_height_wakes_when_it_is_reached_and_not_before():
     async def story() -> None:
         feed = Feed[str](0)
         waiting = asyncio.create_task(feed.reached(2))
@@ -47,7 +47,7 @@ def test_who_waits_for_a_height_wakes_when_it_is_reached_and_not_before():
     asyncio.run(story())
 
 
-def test_who_waits_when_the_node_stops_is_told_so():
+def test_waiters_are_notified_when_the_node_stops():
     async def story() -> None:
         feed = Feed[str](0)
         waiting = asyncio.create_task(feed.reached(2))
@@ -60,7 +60,7 @@ def test_who_waits_when_the_node_stops_is_told_so():
     asyncio.run(story())
 
 
-def test_who_waits_for_a_certificate_is_told_once_when_its_height_is_certified():
+def test_a_waiter_for_a_certificate_is_notified_once_when_its_height_is_certified():
     feed, heard = Feed[str](9), list[int]()
     for height in (3, 5, 5, 7):
         feed.when_certified(height, partial(heard.append, height))
@@ -74,7 +74,7 @@ def test_who_waits_for_a_certificate_is_told_once_when_its_height_is_certified()
     assert heard == [3, 5, 5, 7]
 
 
-def test_who_no_longer_waits_for_a_certificate_is_not_told_and_not_kept():
+def test_a_waiter_for_a_certificate_that_left_is_not_notified_and_not_kept():
     feed, heard = Feed[str](9), list[str]()
     callback = partial(heard.append, "told")
     feed.when_certified(3, callback)

@@ -17,7 +17,7 @@ def settled(seconds_each: float) -> int:
 
 
 @pytest.mark.parametrize("seconds_each", [1e-7, 1e-6, 1e-5])
-def test_full_blocks_come_to_take_the_target_time_on_any_machine(seconds_each: float):
+def test_full_blocks_converge_on_the_target_time_on_any_machine(seconds_each: float):
     assert FIXED_S + settled(seconds_each) * seconds_each == pytest.approx(0.1, rel=0.05)
 
 

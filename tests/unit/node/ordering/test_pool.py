@@ -63,7 +63,7 @@ def test_a_full_pool_refuses_with_a_delay():
 
 
 @pytest.mark.parametrize(("size", "work"), [(10, 20), (50_000, 20), (10, 200_000)])
-def test_whatever_an_identity_and_its_member_bring_others_have_room(size: int, work: int):
+def test_whatever_an_identity_and_its_member_submit_others_have_room(size: int, work: int):
     pool = Pool(max_transactions=1_000, max_bytes=1 << 20)
     alone = fill(pool, DEVICE, 0, size, work)
     assert alone >= 5
@@ -74,7 +74,7 @@ def test_whatever_an_identity_and_its_member_bring_others_have_room(size: int, w
     assert fill(pool, ELSEWHERE, 200_000, size, work) >= alone // 2
 
 
-def test_whoever_keeps_a_pool_full_cannot_keep_out_what_it_gave_to_another_node():
+def test_an_identity_that_keeps_a_pool_full_cannot_block_what_it_sent_to_another_node():
     clock = itertools.count()
     pool = Pool(max_transactions=1_000, max_bytes=1 << 20, now_s=lambda: next(clock) * 1e-6)
     number = itertools.count(step=1_000)
@@ -108,7 +108,7 @@ def test_a_transaction_that_is_a_large_part_of_the_pool_gets_in():
     assert len(pool) == 2
 
 
-def test_what_is_taken_is_bounded_in_number_bytes_and_work_and_keeps_its_order():
+def test_a_batch_is_bounded_in_number_bytes_and_work_and_keeps_its_order():
     pool = pool_of(10)
     assert taken(pool, most=3) == [0, 1, 2]
     assert taken(pool, size=25) == [3, 4]
@@ -122,7 +122,7 @@ def test_a_transaction_larger_than_the_bound_is_taken_alone():
     assert taken(pool, work=1) == [1]
 
 
-def test_a_block_holds_what_an_honest_identity_brought_after_thousands_of_another():
+def test_a_block_includes_an_honest_transaction_submitted_after_thousands_from_another():
     pool = Pool(max_transactions=20_000, max_bytes=64 << 20)
     fill(pool, DEVICE, 0)
     add(pool, 100_000, OTHER)
@@ -130,7 +130,7 @@ def test_a_block_holds_what_an_honest_identity_brought_after_thousands_of_anothe
     assert {100_000, 200_000} <= set(taken(pool, most=200))
 
 
-def test_whoever_brings_transactions_through_many_nodes_has_no_more_of_the_blocks():
+def test_submitting_through_many_nodes_gains_no_larger_share_of_the_blocks():
     pool, numbers, ordered = Pool(1_000, 1 << 20), itertools.count(), Counter[Account]()
     through = [DEVICE._replace(through=node) for node in range(10)]
     for _ in range(100):
@@ -145,7 +145,7 @@ def test_whoever_brings_transactions_through_many_nodes_has_no_more_of_the_block
     assert min(ordered[each] for each in through) >= 50
 
 
-def test_what_was_taken_waits_no_more_until_it_is_given_back():
+def test_a_taken_transaction_is_not_pending_until_it_is_given_back():
     pool = pool_of(4)
     pool.take(3, 1_000, WORK_MAX)
     pool.requeue([identity(1), identity(2)], pool.leadership)
@@ -153,7 +153,7 @@ def test_what_was_taken_waits_no_more_until_it_is_given_back():
     assert not pool.waiting
 
 
-def test_what_a_block_had_no_room_for_waits_again():
+def test_transactions_that_did_not_fit_a_block_are_pending_again():
     pool = pool_of(3)
     given = pool.take(3, 1_000, WORK_MAX)
     pool.remove(identity(0))
@@ -180,7 +180,7 @@ def test_a_settled_transaction_is_forgotten_with_its_bytes():
     assert taken(pool) == [1]
 
 
-def test_nothing_is_kept_of_what_was_settled():
+def test_nothing_is_kept_of_settled_transactions():
     pool = pool_of(10)
     for number in range(10, 5_000):
         add(pool, number)
@@ -191,7 +191,7 @@ def test_nothing_is_kept_of_what_was_settled():
     assert (pool._by_expiry, pool._used, pool.total_bytes) == ([], {}, 0)
 
 
-def test_only_what_block_time_has_passed_expires():
+def test_a_transaction_expires_only_when_block_time_has_passed_its_expiry():
     pool = pool_of(3)
     assert [p.id for p in pool.expired(1_001)] == [identity(0)]
     assert len(pool) == 2
@@ -217,7 +217,7 @@ def refused_pool(*numbers: int) -> Pool:
     return pool
 
 
-def test_what_the_leader_refused_waits_until_it_is_tried_again_and_keeps_its_order():
+def test_transactions_refused_by_the_leader_wait_for_a_retry_and_keep_their_order():
     pool = refused_pool(2, 3, 4)
     add(pool, 5)
     add(pool, 10, OTHER)
@@ -231,7 +231,7 @@ def test_what_the_leader_refused_waits_until_it_is_tried_again_and_keeps_its_ord
     assert taken(pool) == [2, 3, 4, 5, 6]
 
 
-def test_few_of_large_ones_are_tried_again_at_a_time_but_always_one():
+def test_few_large_transactions_are_retried_at_a_time_but_always_one():
     pool = refused_pool(0, 1, 2, 3, 4)
     assert pool.try_again(10, 25) == 2
     assert taken(pool) == [0, 1]
@@ -239,13 +239,13 @@ def test_few_of_large_ones_are_tried_again_at_a_time_but_always_one():
     assert taken(pool) == [2]
 
 
-def test_what_the_leader_refused_is_given_to_the_next_one_at_once():
+def test_transactions_refused_by_the_leader_go_to_the_next_one_at_once():
     pool = refused_pool(0, 1)
     pool.follow((2, "another"))
     assert set(taken(pool)) == {0, 1, 2, 3, 4, 9}
 
 
-def test_what_was_settled_is_not_tried_again():
+def test_a_settled_transaction_is_not_retried():
     pool = refused_pool(0, 1, 2)
     pool.remove(identity(0))
     pool.try_again(1, 1_000)
@@ -255,14 +255,14 @@ def test_what_was_settled_is_not_tried_again():
     assert taken(pool) == [2]
 
 
-def test_a_refusal_of_a_leader_before_holds_nothing_back():
+def test_a_refusal_of_a_previous_leader_holds_nothing_back():
     pool = refused_pool()
     pool.follow((2, "another"))
     pool.hold_back({identity(0): "POOL_FULL"}, LED)
     assert set(taken(pool)) == {0, 1, 2, 3, 4, 9}
 
 
-def test_a_leader_may_take_longer_for_what_comes_to_a_fuller_pool():
+def test_a_leader_may_take_longer_for_transactions_in_a_fuller_pool():
     pool = pool_of(201)
     first, last = pool.get(identity(0)), pool.get(identity(200))
     assert first is not None

@@ -56,7 +56,9 @@ def raws(count: int, size: int = 20) -> list[bytes]:
 
 
 @pytest.mark.parametrize("count", [1, MAX_INLINE, MAX_INLINE + 1, 3 * CHUNK + 1])
-def test_each_is_prepared_once_and_comes_back_in_its_place(preparing, prepared_now, count):
+def test_each_transaction_is_prepared_once_and_returned_at_its_position(
+    preparing, prepared_now, count
+):
     wanted = raws(count)
     preparing.start(wanted)
     for _ in range(2):
@@ -65,7 +67,7 @@ def test_each_is_prepared_once_and_comes_back_in_its_place(preparing, prepared_n
 
 
 @pytest.mark.parametrize("count", [1, MAX_INLINE])
-def test_what_takes_long_to_read_is_read_in_a_thread(prepared_now, count):
+def test_a_transaction_that_is_slow_to_parse_is_parsed_in_a_thread(prepared_now, count):
     threads = Waiting()
     large = raws(count, size=MAX_INLINE_BYTES // count + 1)
     Preparation(threads, Limits, bytes(32)).start(large)
@@ -89,7 +91,7 @@ class Waiting(Executor):
             self.given.pop(0)()
 
 
-def test_whoever_brings_much_keeps_neither_others_waiting_nor_blocks(prepared_now):
+def test_a_heavy_submitter_delays_neither_other_callers_nor_blocks(prepared_now):
     """A device that sent batches with wrong signatures had others wait for six seconds."""
     threads = Waiting()
     preparing = Preparation(threads, Limits, bytes(32))
@@ -115,7 +117,7 @@ def test_a_block_waits_for_one_large_transaction_of_others_and_not_for_many(prep
     assert prepared_now == [large[0], *ordered, *large[1:]]
 
 
-def test_a_caller_that_leaves_takes_nothing_from_whoever_executes_the_block():
+def test_a_caller_that_leaves_does_not_cancel_work_that_a_block_needs():
     """Else the execution of the block raised, and the node stopped."""
     many = raws(MAX_INLINE + 1)
 
@@ -137,7 +139,7 @@ def test_a_caller_that_leaves_takes_nothing_from_whoever_executes_the_block():
         assert [item.raw for item in preparing.collect(many)] == many
 
 
-def test_what_callers_leave_behind_is_given_up_when_nobody_else_waits_for_it(prepared_now):
+def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now):
     """One device that sent batches and left had a node keep them all, and check them all."""
     left, shared, ordered = raws(5 * CHUNK), raws(CHUNK, size=30), raws(CHUNK, size=40)
     threads = Waiting()
@@ -170,7 +172,7 @@ def test_what_callers_leave_behind_is_given_up_when_nobody_else_waits_for_it(pre
     assert set(preparing._kept) == {*shared, *ordered}
 
 
-def test_the_event_loop_waits_for_no_thread_when_others_push_out_what_it_wants(
+def test_the_event_loop_waits_for_no_thread_when_others_evict_the_entries_it_needs(
     monkeypatch, prepared_now
 ):
     """Twelve batches of 1 MB at once held it for two seconds, and an election begins after 0.3."""
@@ -191,7 +193,7 @@ def test_the_event_loop_waits_for_no_thread_when_others_push_out_what_it_wants(
     assert prepared_now == [*many, *others], "each is prepared once"
 
 
-def test_what_waits_for_its_turn_is_not_pushed_out_and_prepared_twice(monkeypatch, prepared_now):
+def test_a_queued_transaction_is_not_evicted_and_prepared_twice(monkeypatch, prepared_now):
     """One device with 7 MB of transactions had those of all others checked twice."""
     many, others = raws(3 * CHUNK), raws(3 * CHUNK, size=21)
     monkeypatch.setattr(preparation, "MAX_KEPT_BYTES", READ_FACTOR * sum(map(len, others)))
@@ -204,7 +206,7 @@ def test_what_waits_for_its_turn_is_not_pushed_out_and_prepared_twice(monkeypatc
     assert list(preparing._kept) == others
 
 
-def test_what_was_forgotten_is_prepared_again(preparing, prepared_now):
+def test_an_evicted_transaction_is_prepared_again(preparing, prepared_now):
     wanted = raws(1)
     preparing.collect(wanted)
     preparing.forget(wanted)
@@ -212,7 +214,7 @@ def test_what_was_forgotten_is_prepared_again(preparing, prepared_now):
     assert len(prepared_now) == 2
 
 
-def test_what_is_kept_is_bounded_in_bytes(preparing, monkeypatch):
+def test_the_cache_is_bounded_in_bytes(preparing, monkeypatch):
     monkeypatch.setattr(preparation, "MAX_KEPT_BYTES", 1000 * READ_FACTOR)
     for raw in raws(50, size=100):
         preparing.start([raw])
@@ -220,7 +222,7 @@ def test_what_is_kept_is_bounded_in_bytes(preparing, monkeypatch):
     assert [item.raw for item in preparing.collect(raws(50, size=100))] == raws(50, size=100)
 
 
-def test_nothing_is_kept_of_how_a_wrong_signature_was_found():
+def test_a_signature_error_keeps_no_context_and_no_traceback():
     """The garbage collector held the event loop for half a second to look at thousands of those."""
     chain = Chain()
     raw = chain.sign(update("pump", set_("x", 1)))

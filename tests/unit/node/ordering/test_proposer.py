@@ -36,7 +36,7 @@ def test_a_new_leader_proposes_nothing_before_it_has_executed_its_own_no_op():
     run_story(story)
 
 
-def test_what_an_earlier_leader_ordered_is_not_proposed_again():
+def test_transactions_that_an_earlier_leader_ordered_are_not_proposed_again():
     def story(node: Led) -> None:
         node.take_block(b"ordered already")
         ordered = node.add(b"ordered already")
@@ -67,7 +67,7 @@ def test_a_leader_whose_clock_is_wrong_leaves_nothing_in_its_log_that_others_wit
     run_story(story)
 
 
-def test_nobody_waits_for_several_of_the_dearest_transactions():
+def test_nobody_waits_for_several_of_the_most_expensive_transactions():
     def story(node: Led) -> None:
         node.take_block(b"ordered already")
         node.lead()
@@ -81,7 +81,7 @@ def test_nobody_waits_for_several_of_the_dearest_transactions():
     run_story(story)
 
 
-def test_what_could_not_be_forwarded_in_time_is_not_proposed_twice_by_who_leads_by_then():
+def test_a_transaction_whose_forward_timed_out_is_not_proposed_twice_by_the_next_leader():
     async def story() -> None:
         node = Led()
         node.take_block(b"ordered already")
@@ -171,7 +171,7 @@ async def test_an_identity_whose_room_is_full_at_the_leader_holds_up_nobody_else
 
 
 @looped
-async def test_a_leader_without_room_is_offered_few_of_large_transactions_again() -> None:
+async def test_a_leader_without_room_is_offered_few_large_transactions_again() -> None:
     node = Led()
     leader = Leader(node, lambda raws: [refusal(position) for position in range(len(raws))])
     node.pool.max_bytes = 64 << 20
@@ -279,7 +279,7 @@ async def forwarding(node: Led) -> AsyncIterator[Callable[[], Awaitable[None]]]:
 
 
 @looped
-async def test_what_comes_does_not_wait_for_the_answer_of_a_leader_far_away() -> None:
+async def test_new_transactions_do_not_wait_for_the_answer_of_a_distant_leader() -> None:
     node = Led()
     leader = Far(node)
     async with forwarding(node) as go_on:
@@ -291,7 +291,7 @@ async def test_what_comes_does_not_wait_for_the_answer_of_a_leader_far_away() ->
 
 
 @looped
-async def test_what_comes_while_a_near_leader_answers_shares_a_call() -> None:
+async def test_transactions_that_arrive_while_a_near_leader_answers_share_a_call() -> None:
     node = Led()
     leader = Far(node)
     async with forwarding(node) as go_on:
@@ -318,7 +318,7 @@ async def test_calls_that_a_leader_has_not_answered_are_bounded(size: int, most:
 
 
 @looped
-async def test_nobody_waits_for_the_answers_of_the_leader_before() -> None:
+async def test_nobody_waits_for_the_answers_of_the_previous_leader() -> None:
     node = Led()
     leader = Far(node)
     async with forwarding(node) as go_on:
@@ -333,7 +333,7 @@ async def test_nobody_waits_for_the_answers_of_the_leader_before() -> None:
 
 
 @looped
-async def test_what_several_calls_brought_and_was_refused_keeps_its_order() -> None:
+async def test_refused_transactions_of_several_calls_keep_their_order() -> None:
     node = Led()
     leader = Far(node)
     async with forwarding(node) as go_on:

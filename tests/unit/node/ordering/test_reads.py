@@ -12,7 +12,7 @@ from twinledger.node.ordering.reads import ReadHeights
 
 
 @looped
-async def test_whoever_asks_while_a_question_is_under_way_shares_the_next_one() -> None:
+async def test_reads_that_arrive_while_a_request_is_under_way_share_the_next_one() -> None:
     asked = list[bytes]()
     replica: Any = SimpleNamespace(read_index=asked.append, leadership=(3, "utility-1"))
     reads = ReadHeights(replica)
@@ -50,7 +50,7 @@ async def test_a_read_that_finds_no_answer_says_whether_the_leader_changed() -> 
 
 
 @looped
-async def test_a_node_that_too_many_reads_wait_at_is_overloaded() -> None:
+async def test_a_node_with_too_many_waiting_reads_is_overloaded() -> None:
     def full(_: bytes) -> None:
         raise ReadsFull("too many reads wait")
 

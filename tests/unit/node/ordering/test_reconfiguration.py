@@ -97,7 +97,7 @@ def test_no_step_is_taken_from_a_configuration_that_the_ledger_does_not_have_yet
     assert leader.proposed == []
 
 
-def test_a_leader_that_leaves_asks_each_that_stays_once_to_take_over():
+def test_a_leader_that_leaves_asks_each_remaining_node_once_to_take_over():
     """Newcomers know by their profile who stays, and hear nobody else."""
     world = World.of(4)
     world.pass_(remove("d"))
@@ -115,7 +115,7 @@ def test_a_leader_that_leaves_asks_each_that_stays_once_to_take_over():
     assert leader.proposed == [(A, B, C)]
 
 
-def test_who_follows_calls_for_another_leader_when_a_removed_one_does_not_go():
+def test_a_follower_calls_for_another_leader_when_a_removed_one_does_not_go():
     world = World.of(4)
     follower = Leader(world, leader=D)
     follower.leads = False

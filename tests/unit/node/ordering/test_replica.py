@@ -98,7 +98,7 @@ def taken(message: Append) -> int:
 SECOND_US = 1_000_000
 
 
-def test_only_entries_that_may_be_news_are_looked_into():
+def test_only_entries_that_may_be_new_are_inspected():
     async def story() -> None:
         message = append(*[machine_us()] * 5)
         follower = following()
@@ -159,7 +159,7 @@ def test_a_payload_that_is_no_block_is_not_withheld():
     assert taken(message) == 1
 
 
-def test_when_an_entry_came_is_noted_of_the_one_that_the_log_holds():
+def test_the_arrival_time_is_recorded_for_the_entry_that_the_log_holds():
     async def story() -> None:
         follower, message, began_us = following(), append(5, 6), machine_us()
 
@@ -204,13 +204,13 @@ def test_a_write_that_fails_ends_the_run():
     assert isinstance(error, OSError)
 
 
-def test_a_fault_of_the_core_ends_the_run_whoever_called_it():
+def test_a_fault_of_the_core_ends_the_run_from_any_caller():
     error = ends_with(lambda looping: looping.applied(Index(99)))
     assert "applied" in str(error)
 
 
 @looped
-async def test_elections_take_as_long_as_the_way_to_the_others_wants(monkeypatch) -> None:
+async def test_election_timeouts_follow_the_round_trip_to_the_others(monkeypatch) -> None:
     node = replica()
     monkeypatch.setattr(Transport, "round_trips", lambda _: {LEADER: 0.02})
     running = asyncio.create_task(node.run())

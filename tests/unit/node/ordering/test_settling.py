@@ -54,7 +54,7 @@ def spoilt(raw: bytes) -> bytes:
     return assemble(read_message(SignedTransaction, raw).body, [bytes(64)])
 
 
-def test_a_spoilt_copy_beside_the_good_one_settles_nothing(chain: Chain):
+def test_a_corrupted_copy_beside_the_good_one_settles_nothing(chain: Chain):
     good = chain.sign(create("a"))
     for copies in ([spoilt(good), good], [good, spoilt(good)]):
         fresh = Chain()
@@ -65,7 +65,7 @@ def test_a_spoilt_copy_beside_the_good_one_settles_nothing(chain: Chain):
         assert (outcome.receipt.committed, outcome.index) == (True, copies.index(good))
 
 
-def test_a_copy_alone_that_did_not_count_leaves_the_good_one_to_be_handed_on_again(chain: Chain):
+def test_a_rejected_copy_alone_leaves_the_good_one_to_be_forwarded_again(chain: Chain):
     """The leader had the copy under its id, so it took no other, and now it has none."""
     good = chain.sign(create("a"))
     waiting = Waiting(chain, good)
@@ -76,7 +76,7 @@ def test_a_copy_alone_that_did_not_count_leaves_the_good_one_to_be_handed_on_aga
     assert [each.raw for each in waiting.pool.take(1, 1_000, 1_000)] == [good]
 
 
-def test_what_did_not_count_may_still_take_effect(chain: Chain):
+def test_a_rejected_transaction_whose_id_stays_free_may_still_take_effect(chain: Chain):
     """Its id is free: some node may have it, and the identity may be admitted."""
     raw = chain.sign(create("a"), by=[signer("utility/stranger")])
     waiting = Waiting(chain, raw)
@@ -98,7 +98,7 @@ def test_a_rejection_says_why(chain: Chain):
     assert (outcome.refusal.code, outcome.refusal.failed_operation) == ("TWIN_EXISTS", 0)
 
 
-def test_what_stands_in_a_block_after_its_time_has_expired(chain: Chain):
+def test_a_transaction_in_a_block_after_its_expiry_is_expired(chain: Chain):
     raw = chain.sign(create("a"), expires_in_us=5)
     waiting = Waiting(chain, raw)
     chain.append(raw, time_us=chain.now_us + 6)

@@ -66,7 +66,7 @@ def world(folder: Path) -> Iterator[World]:
 
 
 @looped
-async def test_what_a_node_brings_in_anothers_name_uses_up_nothing_of_that_one(
+async def test_a_forwarded_forgery_uses_up_nothing_of_the_named_authors_quota(
     tmp_path: Path,
 ) -> None:
     with world(tmp_path) as here:
@@ -79,7 +79,7 @@ async def test_what_a_node_brings_in_anothers_name_uses_up_nothing_of_that_one(
 
 
 @looped
-async def test_another_node_can_bring_nothing_that_a_client_could_not(tmp_path: Path) -> None:
+async def test_another_node_can_forward_nothing_that_a_client_could_not(tmp_path: Path) -> None:
     """Whatever waits in the pools of others, the leader is judged by."""
     with world(tmp_path) as here:
         longest_s = here.chain.genesis.limits.max_lifetime_us // 1_000_000
@@ -107,7 +107,9 @@ async def test_only_a_later_block_says_that_a_transaction_never_takes_effect(
 
 
 @looped
-async def test_a_node_does_not_answer_for_what_had_expired_when_it_started(tmp_path: Path) -> None:
+async def test_a_node_gives_no_outcome_for_transactions_that_expired_before_it_started(
+    tmp_path: Path,
+) -> None:
     """It may have begun with a snapshot, which has only the ids that are still needed."""
     with world(tmp_path) as here:
         over = here.transaction("over", lifetime_s=-9)
@@ -201,7 +203,9 @@ async def test_a_copy_is_taken_when_a_follower_saw_first_that_another_did_not_co
 
 
 @looped
-async def test_what_a_block_leaves_over_waits_again_and_nobody_is_answered(tmp_path: Path) -> None:
+async def test_transactions_left_over_by_a_block_are_pending_again_and_get_no_answer(
+    tmp_path: Path,
+) -> None:
     with world(tmp_path) as here:
         raws = [here.transaction(name) for name in "abc"]
         outcomes: list[Any] = []
@@ -217,7 +221,7 @@ async def test_what_a_block_leaves_over_waits_again_and_nobody_is_answered(tmp_p
 
 
 @looped
-async def test_nothing_is_kept_of_a_transaction_that_does_not_wait(tmp_path: Path) -> None:
+async def test_nothing_is_kept_of_a_transaction_that_is_not_pending(tmp_path: Path) -> None:
     with world(tmp_path) as here:
         full = LedgerError(Code.POOL_FULL)
         here.submission.refusing = lambda: full

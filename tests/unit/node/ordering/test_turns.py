@@ -26,13 +26,13 @@ def taken(
     return items
 
 
-def test_what_one_member_adds_keeps_its_order():
+def test_the_items_of_one_member_keep_their_order():
     turns = waiting(*((CROWD, number) for number in range(5)))
     assert [number for _, number in taken(turns, 5)] == [0, 1, 2, 3, 4]
     assert not turns
 
 
-def test_who_comes_late_waits_for_one_turn_of_each_other_party():
+def test_a_late_party_waits_for_one_turn_of_each_other_party():
     turns = waiting(*((CROWD, number) for number in range(100)), (HONEST, 0))
     assert (HONEST, 0) in taken(turns, 2)
 

@@ -59,7 +59,7 @@ def test_every_kind_of_message_is_tried():
     assert {type(message) for message in MESSAGES} == set(consensus_wire._ENCODERS)
 
 
-def test_a_message_that_says_nothing_is_refused():
+def test_an_empty_message_is_refused():
     with pytest.raises(ValueError, match="without a body"):
         consensus_wire.decode(ConsensusMessage(sender="a"))
 

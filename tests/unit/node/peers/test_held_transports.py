@@ -64,7 +64,7 @@ def test_a_node_starts_with_any_key_that_its_record_names(tmp_path, keys):
     assert refused.value.code is Code.KEY_MISMATCH
 
 
-def test_keys_that_count_no_more_are_deleted_and_the_node_still_starts(tmp_path, keys):
+def test_obsolete_keys_are_deleted_and_the_node_still_starts(tmp_path, keys):
     added = add_transport(tmp_path, NAME)
     forget_transports(tmp_path, [added])
     assert public_transports(tmp_path) == [added]
@@ -89,7 +89,7 @@ def test_certificates_that_were_made_later_for_another_node_are_refused(tmp_path
     assert refused.value.code is Code.KEY_MISMATCH
 
 
-def test_a_folder_without_any_key_says_which_is_missed(tmp_path, keys):
+def test_a_folder_without_any_key_says_which_is_missing(tmp_path, keys):
     forget_transports(tmp_path, [])
     with pytest.raises(LedgerError) as refused:
         load(tmp_path, keys)
@@ -108,7 +108,7 @@ def test_the_keys_that_are_held_are_those_of_the_folder(tmp_path, keys):
     assert [each.certificate for each in held.held] == [added]
 
 
-def test_a_folder_without_keys_is_reported_once_and_leaves_what_is_held(tmp_path, keys):
+def test_a_folder_without_keys_is_reported_once_and_the_loaded_keys_stay(tmp_path, keys):
     held = HeldTransports(tmp_path, unsealed, keys.transports)
     forget_transports(tmp_path, [])
     with pytest.raises(LedgerError, match="No such file"):
@@ -117,7 +117,7 @@ def test_a_folder_without_keys_is_reported_once_and_leaves_what_is_held(tmp_path
     assert held.held == keys.transports
 
 
-def test_a_key_that_cannot_be_read_leaves_what_is_held(tmp_path, keys):
+def test_an_unreadable_key_leaves_the_loaded_keys_unchanged(tmp_path, keys):
     held = HeldTransports(tmp_path, unsealed, keys.transports)
     (tmp_path / "transport.bad.key").write_text("{}")
     (tmp_path / "transport.bad.key").chmod(0o600)

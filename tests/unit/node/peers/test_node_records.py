@@ -46,11 +46,11 @@ def refusal(records: NodeRecords, node_id: NodeId, certificate: bytes | None) ->
     return refused.value
 
 
-def test_a_node_that_shows_a_certificate_of_its_record_is_taken():
+def test_a_node_that_presents_a_certificate_of_its_record_is_accepted():
     records_of(*everybody()).check(PEER, HELD[PEER].certificate)
 
 
-def test_a_node_may_show_either_certificate_while_it_has_two():
+def test_a_node_may_present_either_certificate_while_it_has_two():
     records = records_of(record(ME, HELD[ME]), record(PEER, HELD[PEER], FRESH))
     records.check(PEER, HELD[PEER].certificate)
     records.check(PEER, FRESH.certificate)
@@ -69,11 +69,11 @@ def test_the_certificate_of_another_node_is_refused_and_named():
     assert error.detail.endswith("of other-1")
 
 
-def test_a_node_that_shows_nothing_is_refused():
+def test_a_node_that_presents_no_certificate_is_refused():
     assert "shows none" in refusal(records_of(*everybody()), PEER, None).detail
 
 
-def test_a_node_outside_the_ledger_is_refused_whatever_it_shows():
+def test_a_node_outside_the_ledger_is_refused_whatever_it_presents():
     records = records_of(*everybody()[:2])
     assert refusal(records, OTHER, HELD[OTHER].certificate).code is Code.PEER_UNKNOWN
 
@@ -96,7 +96,7 @@ def test_a_removed_node_is_refused_and_its_certificate_remembered():
     assert "that other-1 does not have any more" in detail
 
 
-def test_a_change_is_told_and_a_block_that_changes_nothing_is_not():
+def test_a_change_is_reported_and_a_block_that_changes_nothing_is_not():
     notifications = []
     records = records_of(*everybody())
     records.listen(lambda: notifications.append(sorted(records.nodes)))
@@ -121,21 +121,21 @@ def test_bytes_that_are_no_certificate_hide_no_other(caplog):
 
 
 @pytest.mark.parametrize("strange", STRANGE)
-def test_a_strange_certificate_hides_no_other(strange):
+def test_an_unusual_certificate_hides_no_other(strange):
     # gRPC reads them in this order, up to the first that it cannot read.
     broken = record(PEER, strange(HELD[PEER]))
     nodes = record(ME, HELD[ME]), broken, record(OTHER, HELD[OTHER])
     assert records_of(*nodes).roots() == to_pem(HELD[OTHER].certificate)
 
 
-def test_a_node_shows_the_newest_of_its_certificates_that_it_holds():
+def test_a_node_presents_the_newest_of_its_certificates_that_it_holds():
     new, never_recorded = credential(ME), credential(ME)
     records = records_of(record(ME, HELD[ME], new))
     assert records.presentable([HELD[ME], never_recorded, new]) == [new, HELD[ME]]
     assert records.presentable([HELD[ME], never_recorded]) == [HELD[ME]]
 
 
-def test_a_node_whose_record_names_none_that_it_holds_shows_what_it_has():
+def test_a_node_whose_record_names_none_that_it_holds_presents_what_it_has():
     assert records_of(record(ME, HELD[ME])).presentable([FRESH]) == [FRESH]
 
 
@@ -161,7 +161,7 @@ def test_a_node_admitted_after_this_ledgers_height_is_known_by_the_profile_alone
     assert refusal(records, NEWER, presented).code is Code.PEER_UNKNOWN
 
 
-def test_a_newcomer_knows_the_other_nodes_of_now_by_a_profile_of_now():
+def test_a_newcomer_learns_the_current_nodes_from_a_current_profile():
     """Else it would take long to believe a leader whose voters all joined after genesis."""
     records = records_of(*everybody(), given=profile(20))
     assert records.others_later == (PEER, NEWER)
@@ -179,7 +179,7 @@ def test_a_profile_counts_only_until_the_ledger_has_reached_its_height():
     assert records.nodes[PEER].peer_address == "peer-1:2"
 
 
-def test_a_profile_of_the_past_counts_for_nothing():
+def test_an_outdated_profile_is_ignored():
     records = records_of(*everybody(), given=profile(10))
     assert refusal(records, PEER, FRESH.certificate).code is Code.PEER_CERTIFICATE
 
@@ -193,13 +193,13 @@ def test_tls_refuses_a_node_that_floods_and_is_shut_out():
     assert notifications == [True, False, True]
 
 
-def test_who_floods_with_a_certificate_of_no_record_is_named_by_it():
+def test_a_node_that_floods_with_an_unrecorded_certificate_is_named_by_it():
     assert "which the ledger does not know" in records_of(*everybody()).note_flood(
         FRESH.certificate
     )
 
 
-def test_a_member_that_is_shut_out_is_neither_called_nor_heard_and_is_told_why():
+def test_a_shut_out_member_is_neither_called_nor_accepted_and_learns_why():
     records = records_of(*everybody())
     records.shut(frozenset({"other"}))
     assert [node.node_id for node in records.peers] == [PEER]

@@ -22,7 +22,7 @@ def records(*presented: Credential | bytes) -> NodeRecords:
     return NodeRecords(A, [(MemberName("pump"), record)], 1)
 
 
-def test_while_two_certificates_count_whoever_knows_one_of_them_believes_a_vote():
+def test_while_two_certificates_are_valid_either_one_verifies_a_vote():
     signatures = NodeSignatures(CHAIN, records(OLD, NEW), lambda: [OLD, OTHER, NEW])
     signature = signatures.sign(STATEMENT)
     assert len(signature) <= SIGNATURE_BYTES_MAX
@@ -40,7 +40,7 @@ def test_a_signature_counts_for_nothing_else(node: NodeId, chain: bytes, stateme
     assert not NodeSignatures(chain, records(OLD), list).verify(node, statement, signature)
 
 
-def test_a_certificate_that_is_none_hides_no_good_one():
+def test_an_invalid_certificate_hides_no_good_one():
     known = records(b"no certificate", OLD)
     assert NodeSignatures(CHAIN, known, list).verify(A, STATEMENT, sign_with(OLD, CHAIN, STATEMENT))
 

@@ -61,16 +61,16 @@ LARGE = 1 << 22
 
 
 @pytest.mark.parametrize("kind", TYPES, ids=lambda kind: kind.name)
-def test_the_least_of_everything_is_taken(kind: Descriptor) -> None:
+def test_the_smallest_value_of_every_field_is_accepted(kind: Descriptor) -> None:
     check(smallest(kind))
 
 
-def test_every_line_is_of_a_field_that_there_is() -> None:
+def test_every_bound_belongs_to_an_existing_field() -> None:
     assert FIELDS.keys() == BOUNDS.keys()
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_what_is_beyond_the_bound_of_a_field_is_refused_with_its_name(name: str) -> None:
+def test_a_value_beyond_the_bound_of_a_field_is_refused_with_the_fields_name(name: str) -> None:
     kind, field = FIELDS[name]
     least, most, each = BOUNDS[name]
     rules = peer_bounds._Rules.of(kind)
@@ -110,7 +110,7 @@ def with_size(kind: Descriptor, field: FieldDescriptor, size: int) -> Any:
         ),
     ],
 )
-def test_no_number_is_so_large_that_counting_on_would_not_fit(message: Message) -> None:
+def test_no_number_is_so_large_that_incrementing_it_would_overflow(message: Message) -> None:
     with refused(Code.MALFORMED):
         check(message)
 
@@ -127,6 +127,6 @@ def test_a_name_is_counted_in_bytes_not_in_letters() -> None:
         (b"\x0a\x00" * 40_000, Code.TOO_LARGE),
     ],
 )
-def test_an_answer_that_is_none_is_refused(raw: bytes, code: Code) -> None:
+def test_an_invalid_answer_is_refused(raw: bytes, code: Code) -> None:
     with refused(code):
         read_answer(raw, pb.ForwardTransactionsResponse)

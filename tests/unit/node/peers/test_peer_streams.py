@@ -112,7 +112,7 @@ class Stream:
 
 
 @pytest.mark.parametrize("end", [Stream.end, Stream.break_off])
-def test_the_core_is_told_when_a_peers_stream_ends(end: Any) -> None:
+def test_the_core_is_notified_when_a_peers_stream_ends(end: Any) -> None:
     async def story() -> None:
         replica = FakeReplica()
         stream = await Stream(service(replica, Memory()), HELLO).greeted()
@@ -132,7 +132,7 @@ def test_the_core_is_told_when_a_peers_stream_ends(end: Any) -> None:
         (PEER, 0, None),
     ],
 )
-def test_a_node_of_before_a_recovery_is_told_that_its_epoch_is_over(
+def test_a_node_from_before_a_recovery_learns_that_its_epoch_is_over(
     node_id: str, knows_of: int, code: Code | None
 ) -> None:
     async def story() -> None:
@@ -155,7 +155,7 @@ def test_a_node_of_before_a_recovery_is_told_that_its_epoch_is_over(
         ([], Code.PEER_UNKNOWN, [PEER]),
     ],
 )
-def test_a_peer_whose_certificate_is_over_is_cut_off_but_only_a_removed_one_is_gone(
+def test_a_peer_whose_certificate_has_expired_is_cut_off_but_only_a_removed_one_is_gone(
     after: list[tuple[MemberName, Node]], code: Code, gone: list[NodeId]
 ) -> None:
     async def story() -> None:
@@ -249,7 +249,7 @@ async def test_a_peer_that_greets_again_and_again_waits_and_is_named() -> None:
 
 
 @looped
-async def test_questions_without_end_are_dropped_and_answers_behind_them_are_heard() -> None:
+async def test_endless_requests_are_dropped_and_responses_behind_them_are_processed() -> None:
     replica, ends = FakeReplica(), (PEER, NodeId("me"), Term(1))
     peers = replace(service(replica, Memory()), question_shares=Clock().shares())
     vote, read, answer = (
@@ -277,7 +277,7 @@ async def test_a_read_beyond_the_share_of_its_node_comes_a_little_later() -> Non
 
 
 @looped
-async def test_what_a_read_costs_counts_before_the_next_one_begins_though_both_came_at_once(
+async def test_the_cost_of_a_read_counts_before_the_next_one_begins_though_both_came_at_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     thread_time = count(step=BURST_S + 1).__next__
@@ -318,7 +318,7 @@ async def test_a_peer_waits_for_the_large_transactions_that_it_should_have_refus
 
 
 @looped
-async def test_what_a_peer_forwards_is_taken_in_the_order_in_which_it_came() -> None:
+async def test_forwarded_transactions_are_accepted_in_order_of_arrival() -> None:
     taken, checked = list[bytes](), asyncio.Event()
 
     async def take_forwarded(raws: Sequence[bytes], _: NodeId) -> list[tuple[int, LedgerError]]:
@@ -382,7 +382,9 @@ async def test_one_peer_that_reads_snapshots_slowly_keeps_no_other_from_reading_
     [(Code.MALFORMED, 1), (Code.TOO_LARGE, 1), (Code.HEIGHT_NOT_REACHED, 0)],
 )
 @looped
-async def test_who_makes_calls_that_no_node_makes_is_named(error: Code, faults: int) -> None:
+async def test_a_peer_that_makes_calls_no_honest_node_makes_is_named(
+    error: Code, faults: int
+) -> None:
     replica = FakeReplica()
     replica.transport.follow([(PEER, Dialling("127.0.0.1:1", (b"its",)))])
     await service(replica, Memory()).refused(LedgerError(error, "a field"), b"its")
@@ -390,7 +392,7 @@ async def test_who_makes_calls_that_no_node_makes_is_named(error: Code, faults: 
 
 
 @looped
-async def test_who_makes_one_call_after_another_that_is_refused_waits_for_its_answers() -> None:
+async def test_a_peer_whose_calls_are_refused_repeatedly_gets_delayed_answers() -> None:
     replica, clock = FakeReplica(), Clock()
     replica.transport.follow([(PEER, Dialling("127.0.0.1:1", (b"its",)))])
     peers = replace(service(replica, Memory()), refusal_shares=clock.shares())
@@ -403,7 +405,7 @@ async def test_who_makes_one_call_after_another_that_is_refused_waits_for_its_an
 
 
 @looped
-async def test_of_those_who_are_shut_out_none_waits_for_what_another_was_refused() -> None:
+async def test_the_refusals_of_one_shut_out_peer_do_not_delay_another() -> None:
     clock = Clock()
     peers = replace(service(FakeReplica(), Memory()), refusal_shares=clock.shares())
     while not clock.waited_s:
@@ -413,7 +415,7 @@ async def test_of_those_who_are_shut_out_none_waits_for_what_another_was_refused
     assert clock.waited_s == waited_s
 
 
-def test_a_stream_that_was_refused_tells_nothing() -> None:
+def test_a_stream_that_was_refused_reports_nothing() -> None:
     async def story() -> None:
         replica = FakeReplica()
         stranger = pb.PeerHello(node_id=PEER, chain_id=b"other", protocol_version=1)
@@ -463,7 +465,7 @@ class Forgetful:
         raise LedgerError(Code.PEER_REGRESSED, node_id)
 
 
-def test_what_a_call_says_of_its_log_is_not_held_against_what_a_stream_brought_meanwhile() -> None:
+def test_the_log_position_in_a_call_is_not_checked_against_newer_stream_messages() -> None:
     class Taking:
         async def take_forwarded(self, raws: Any, _follower: Any) -> list[Any]:
             return []

@@ -159,7 +159,7 @@ def test_a_forward_under_way_is_lost_when_its_peer_is_dialled_anew_and_nobody_is
 
 
 @looped
-async def test_a_connected_peer_is_told_the_time_and_its_answer_measures_the_round_trip():
+async def test_a_connected_peer_is_sent_the_time_and_its_answer_measures_the_round_trip():
     made, theirs = transport(), Clock()
     async with listening() as (listener, address), running(made):
         made.follow([(PEER, Dialling(address, None))])
@@ -209,7 +209,7 @@ def test_a_stream_that_fails_just_as_the_node_stops_is_not_dialled_again(monkeyp
     asyncio.run(story())
 
 
-def test_a_question_that_fails_just_as_the_asker_is_cancelled_ends_it():
+def test_a_request_that_fails_just_as_its_caller_is_cancelled_ends_the_caller():
     async def story() -> None:
         swallowing = Swallowing()
         asking = answered_by(swallowing.call).ask(QUESTION, pb.GetCertificatesResponse)
@@ -248,7 +248,7 @@ def streaming(*messages: Any) -> Any:
     ids=["unreadable", "out of bounds", "full of parts"],
 )
 @looped
-async def test_an_answer_that_is_none_is_an_error_like_any_other(raw: bytes, code: Code) -> None:
+async def test_an_invalid_answer_is_an_error_like_any_other(raw: bytes, code: Code) -> None:
     async def answer(_: bytes) -> bytes:
         return raw
 
@@ -259,7 +259,7 @@ async def test_an_answer_that_is_none_is_an_error_like_any_other(raw: bytes, cod
 
 
 @looped
-async def test_a_peer_that_sends_a_snapshot_as_nobody_does_is_named() -> None:
+async def test_a_peer_that_sends_a_snapshot_against_the_protocol_is_named() -> None:
     peer = Peer(PEER, Dialling("127.0.0.1:1", None), peer_callbacks())
     call = streaming(b"\xff\xff")
     peer._channel = cast("Any", SimpleNamespace(unary_stream=lambda *_: lambda _: call))
@@ -269,7 +269,7 @@ async def test_a_peer_that_sends_a_snapshot_as_nobody_does_is_named() -> None:
 
 
 @looped
-async def test_a_call_that_its_channel_cancels_does_not_end_who_asked() -> None:
+async def test_a_call_that_its_channel_cancels_does_not_end_the_caller() -> None:
     async def cancelled(_: bytes) -> bytes:
         raise asyncio.CancelledError
 
@@ -326,7 +326,7 @@ async def test_a_stream_that_the_peer_ended_takes_no_message_of_the_next_one() -
 
 
 @looped
-async def test_a_peer_is_asked_for_what_it_signs_also_by_who_signs_nothing() -> None:
+async def test_a_peer_is_asked_for_its_cosignatures_even_by_a_node_that_signs_nothing() -> None:
     peer = Peer(PEER, Dialling("127.0.0.1:1", None), peer_callbacks(hello=lambda: HELLO))
     peer.connected = True
     requests = peer._outgoing(peer._streams)
@@ -339,7 +339,7 @@ async def test_a_peer_is_asked_for_what_it_signs_also_by_who_signs_nothing() -> 
     assert not (await anext(requests)).cosignatures.asks
 
 
-def test_what_waits_for_a_peer_counts_with_all_that_it_holds() -> None:
+def test_messages_queued_for_a_peer_count_with_their_full_size() -> None:
     peer, lost = Peer(PEER, Dialling("127.0.0.1:1", None), peer_callbacks()), list[NodeId]()
     peer.callbacks = peer_callbacks(lost=lost.append)
     message = ReadResponse(OTHER, PEER, Term(1), bytes(MAX_QUEUED_BYTES // 4), Index(1))
@@ -349,7 +349,7 @@ def test_what_waits_for_a_peer_counts_with_all_that_it_holds() -> None:
 
 
 @pytest.mark.parametrize("strange", STRANGE)
-def test_a_peer_with_a_strange_certificate_keeps_no_other_from_being_dialled(strange):
+def test_a_peer_with_an_unusual_certificate_keeps_no_other_from_being_dialled(strange):
     async def story() -> None:
         made, own = transport(), credential(OTHER)
         odd = Dialling("127.0.0.1:1", (strange(own).certificate,), (own,))
@@ -361,7 +361,7 @@ def test_a_peer_with_a_strange_certificate_keeps_no_other_from_being_dialled(str
 
 
 @pytest.mark.parametrize("raised", [DecodeError("its answer"), ValueError("its record")])
-def test_whatever_is_raised_over_a_peer_is_its_trouble_and_it_is_dialled_again(
+def test_any_exception_about_a_peer_is_recorded_as_its_trouble_and_it_is_dialled_again(
     monkeypatch, caplog, raised
 ):
     async def story() -> None:
@@ -398,7 +398,7 @@ def test_a_failure_of_the_own_disk_ends_the_node_also_while_a_peer_is_greeted(mo
     asyncio.run(story())
 
 
-def test_tries_go_through_all_ways_the_newest_certificates_first():
+def test_attempts_cycle_through_all_endpoints_newest_certificates_first():
     mine: Any = ("my new", "my old")
     dialling = Dialling("a:1", (b"old", b"new"), mine)
     endpoints = [dialling.endpoint(number) for number in range(5)]
@@ -411,7 +411,7 @@ def test_tries_go_through_all_ways_the_newest_certificates_first():
     assert endpoints[4] == endpoints[0]
 
 
-def test_a_stream_stays_while_it_leads_to_the_same_end_whatever_this_node_shows():
+def test_a_stream_stays_while_its_endpoint_is_valid_whatever_this_node_presents():
     mine: Any = ("my old",)
     renewed: Any = ("my new", "my old")
     dialling = Dialling("a:1", (b"old",), mine)

@@ -168,7 +168,7 @@ def keys_of(claim: Any) -> dict[str, list[bytes]]:
     return {each.id: [leaf.leaf.key for leaf in each.leaves] for each in claim.twins}
 
 
-def test_a_device_gets_proven_what_it_may_read(ledger: Ledger):
+def test_a_device_gets_proofs_of_what_it_may_read(ledger: Ledger):
     claim: Any = ledger.ask(DEVICE, ask.twin_property("pump-7", "reported/flow"))
     assert claim.leaf is not None
     whole: Any = ledger.ask(DEVICE, ask.twin("open-1"))
@@ -192,7 +192,7 @@ def test_a_twin_with_a_hidden_part_is_not_proven_whole(ledger: Ledger):
     }
 
 
-def test_parts_leave_out_what_is_hidden_as_what_is_not_there(ledger: Ledger):
+def test_parts_omit_hidden_paths_just_like_absent_ones(ledger: Ledger):
     asked = ["reported/flow", "reported/label", "relationship/guards/vault-1", "desired/no"]
     wanted = {"pump-7": asked, "vault-1": ["reported/level"], "never": ["reported/x"]}
     assert keys_of(ledger.ask(DEVICE, ask.parts(wanted))) == {"pump-7": [b"reported/flow"]}
@@ -220,7 +220,7 @@ def test_a_hidden_twin_is_refused_as_one_that_was_never_there(ledger: Ledger, qu
     assert refusals[0][0] is Code.TWIN_NOT_FOUND
 
 
-def test_that_a_twin_is_not_there_is_proven_to_who_sees_every_twin_alone(ledger: Ledger):
+def test_the_absence_of_a_twin_is_proven_only_to_readers_of_every_twin(ledger: Ledger):
     for twin in ("vault-1", "never-1"):
         with refused(Code.ACCESS_DENIED):
             ledger.ask(DEVICE, ask.absent(twin))
@@ -241,7 +241,7 @@ def test_that_a_twin_is_not_there_is_proven_to_who_sees_every_twin_alone(ledger:
         b"\xff",
     ],
 )
-def test_a_value_that_is_not_shown_to_a_device_is_refused(ledger: Ledger, key: bytes):
+def test_a_value_that_is_hidden_from_a_device_is_refused(ledger: Ledger, key: bytes):
     for keys in ([key], [b"consortium", key]):
         with refused(Code.ACCESS_DENIED):
             ledger.ask(DEVICE, ask.state(keys))
@@ -264,7 +264,7 @@ def ends(ledger: Ledger, questions: Sequence[Question]) -> list[End | None]:
     return results
 
 
-def test_an_absence_is_proven_to_a_device_only_where_no_neighbour_shows(ledger: Ledger):
+def test_an_absence_is_proven_to_a_device_only_where_no_neighbour_is_disclosed(ledger: Ledger):
     numbers = range(40)
     names = [f"identity/maker/none-{number}".encode() for number in numbers]
     inside = [ask.twin_property("pump-7", f"reported/flow/{number}") for number in numbers]
@@ -280,7 +280,7 @@ def test_one_neighbour_among_many_values_is_refused(ledger: Ledger):
         ledger.ask(DEVICE, ask.state([b"consortium", *names]))
 
 
-def test_a_transaction_is_proven_to_its_author_and_to_who_reads_all_of_it(ledger: Ledger):
+def test_a_transaction_is_proven_to_its_author_and_to_readers_of_all_of_it(ledger: Ledger):
     mixed, rules, own, of_open, half = ledger.ids
     for who, asked in (
         (DEVICE, mixed),
@@ -372,7 +372,7 @@ def test_a_whole_block_is_for_those_who_read_everything(ledger: Ledger):
     assert ledger.ask(AUDITOR, ask.block(HEIGHTS["mixed"])).kind == "block"
 
 
-def test_a_node_far_beyond_the_newest_certified_head_says_wait_and_not_that_it_is_gone(
+def test_a_node_far_beyond_the_newest_certified_head_answers_wait_and_not_pruned(
     tmp_path: Path,
 ):
     """As one does that catches up: certificates reach it later than blocks."""

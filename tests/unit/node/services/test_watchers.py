@@ -26,7 +26,9 @@ from twinledger.node.services.watchers import Watchers
         (["tank"], "pump-", ["other"], False),
     ],
 )
-def test_who_is_woken(twin_ids: list[str], prefix: str, updated: list[str], woken: bool) -> None:
+def test_a_watcher_is_woken_only_by_updates_that_it_wants(
+    twin_ids: list[str], prefix: str, updated: list[str], woken: bool
+) -> None:
     watchers = Watchers()
     with watchers.watching(twin_ids, prefix) as watcher:
         watchers.executed(7, updated)
@@ -80,7 +82,7 @@ def _done(tasks: Sequence["asyncio.Task[int | None]"]) -> int:
     return sum(task.done() for task in tasks)
 
 
-def test_nothing_is_kept_of_who_watches_no_more() -> None:
+def test_nothing_is_kept_of_a_watcher_that_left() -> None:
     watchers = Watchers()
     with watchers.watching(["a", "b"], "c"):
         pass

@@ -146,7 +146,7 @@ async def test_the_cursor_moves_on_past_blocks_without_updates(chain: Chain) -> 
 
 
 @looped
-async def test_what_is_kept_of_blocks_is_bounded_by_bytes(
+async def test_the_cache_of_blocks_is_bounded_by_bytes(
     chain: Chain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(updates, "_CACHE_BYTES", 10_000)

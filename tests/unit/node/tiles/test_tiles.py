@@ -113,7 +113,9 @@ def test_nothing_is_served_beyond_what_is_certified(history: MemoryHistory) -> N
         "tile/0/\u0660\u0660\u0660",
     ],
 )
-def test_a_path_that_is_not_exactly_a_tile_s_is_none(history: MemoryHistory, path: str) -> None:
+def test_a_path_that_is_not_exactly_a_tiles_path_is_not_served(
+    history: MemoryHistory, path: str
+) -> None:
     with refused(Code.TILE_NOT_FOUND):
         tiles(history, SIZE).answer(path)
 

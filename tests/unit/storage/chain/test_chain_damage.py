@@ -153,7 +153,7 @@ def test_a_chain_that_leveldb_finds_whole_is_still_checked(
 
 
 @pytest.mark.parametrize("record", [b"", b"\0\0\0\x05other", b"\0\0\0", b"\xff\xff\xff\xffx"])
-def test_receipts_are_held_against_their_root(folder: Path, record: bytes) -> None:
+def test_receipts_are_checked_against_their_root(folder: Path, record: bytes) -> None:
     database = plyvel.DB(str(folder / "chain"))
     database.put(receipts_key(5), record)
     database.close()

@@ -48,7 +48,7 @@ def test_a_block_is_read_as_it_was_executed(node: Node) -> None:
     node.close()
 
 
-def test_who_sees_where_a_transaction_stands_can_read_its_block(
+def test_once_a_transactions_position_is_visible_its_block_is_readable(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Readers on other threads may come right after the write, before anything else is updated."""

@@ -107,7 +107,7 @@ def test_a_restarted_node_proves_the_same_and_goes_on(node: Node) -> None:
     node.close()
 
 
-def test_what_is_pruned_leaves_nothing_behind(node: Node) -> None:
+def test_pruning_leaves_nothing_behind(node: Node) -> None:
     for height in range(1, 60):
         node.commit({b"twin/%d" % (height % 7): b"%d" % height})
     grouped = {
@@ -119,7 +119,7 @@ def test_what_is_pruned_leaves_nothing_behind(node: Node) -> None:
     assert grouped[b"n"] <= 3 * (KEPT + 1)
 
 
-def test_fewer_heights_are_reached_two_for_each_block_and_more_as_they_come(node: Node) -> None:
+def test_retention_shrinks_by_two_heights_a_block_and_grows_as_blocks_come(node: Node) -> None:
     node = node.restarted(100)
     states = grown(node, 20, random.Random(3))
     assert node.chain.trees.oldest_height == 0
@@ -317,7 +317,7 @@ def test_a_forged_older_value_is_found_on_proving(node: Node) -> None:
     damaged.close()
 
 
-def test_a_lost_list_of_what_is_stale_is_found_on_pruning(node: Node) -> None:
+def test_a_lost_list_of_stale_pages_is_found_on_pruning(node: Node) -> None:
     damaged = Node(damaged_after(node, removed(stale_key(2))), KEPT)
     with refused(Code.DATA_DAMAGED, "height 2 made stale is missing"):
         damaged.commit({})

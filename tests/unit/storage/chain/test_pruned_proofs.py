@@ -76,7 +76,7 @@ def oldest(chain: Chain) -> int:
     return max(chain.stores.log.oldest, chain.stores.chain.receipts_from)
 
 
-def test_a_passport_still_proves_count_and_order_and_marks_what_is_gone(
+def test_a_passport_still_proves_count_and_order_and_marks_pruned_blocks(
     chain: Chain, whole: Chain
 ) -> None:
     pruned, complete = (told(each, passport())["updates"] for each in (chain, whole))
@@ -89,7 +89,7 @@ def test_a_passport_still_proves_count_and_order_and_marks_what_is_gone(
     assert {each["pruned"] for each in pruned} == {True, False}
 
 
-def test_a_passport_with_what_is_gone_says_so_in_words(chain: Chain) -> None:
+def test_a_passport_with_pruned_blocks_says_so_in_words(chain: Chain) -> None:
     proven = verify(prove(chain, passport()), chain.genesis.chain_id)
     count = sum(each["pruned"] for each in proven.claim.facts["updates"])
     assert f"The content of {count} updates is PRUNED." in proven.sentences

@@ -207,7 +207,7 @@ def test_a_snapshot_proves_what_is_pruned_meanwhile(ledger: Ledger) -> None:
             ChainProofs(snapshot).twin(TwinId("a"), 11)
 
 
-def test_a_leaf_that_went_and_came_back_was_not_there_in_between(ledger: Ledger) -> None:
+def test_a_leaf_that_was_deleted_and_recreated_is_absent_in_between(ledger: Ledger) -> None:
     ledger.commit([create("a", set_("x", 1))])
     ledger.commit([update("a", delete("x"))])
     ledger.commit([update("a", set_("x", 1))])
@@ -223,7 +223,7 @@ def test_a_leaf_that_went_and_came_back_was_not_there_in_between(ledger: Ledger)
     ]
 
 
-def test_what_is_pruned_leaves_nothing_of_a_twins_tree_behind(ledger: Ledger) -> None:
+def test_pruning_leaves_nothing_of_a_twins_tree_behind(ledger: Ledger) -> None:
     ledger.commit([create("a", *[set_(f"p{n}", n) for n in range(60)])])
     for n in range(40):
         ledger.commit([update("a", set_(f"p{n % 7}", n))])

@@ -127,7 +127,7 @@ def test_deleted_log_files_are_reported(store: Store) -> None:
     has_no_say(store, GONE)
 
 
-def test_a_lost_current_is_reported(store: Store) -> None:
+def test_a_lost_current_file_is_reported(store: Store) -> None:
     store.lose_current()
     has_no_say(store, GONE)
 

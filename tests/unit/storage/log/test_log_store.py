@@ -92,7 +92,7 @@ def test_a_tail_can_be_removed_without_a_replacement(log: LogStore, tmp_path: Pa
     log.close()
 
 
-def test_what_is_committed_is_never_removed(log: LogStore) -> None:
+def test_committed_entries_are_never_removed(log: LogStore) -> None:
     append(log, 3)
     log.write(persist(commit=2))
     with pytest.raises(LedgerError) as raised:
@@ -206,7 +206,7 @@ def stand_in(log: LogStore, index: int) -> Snapshot:
     return Snapshot(last_index, log.term(last_index), log.hash(last_index), configuration, b"")
 
 
-def test_what_is_compacted_is_hidden_from_consensus_and_still_there(log: LogStore) -> None:
+def test_compacted_entries_are_hidden_from_consensus_and_still_stored(log: LogStore) -> None:
     append(log, 50)
     snapshot = stand_in(log, 40)
     log.compact(Index(31), snapshot)
@@ -235,7 +235,7 @@ def test_pruning_deletes_and_says_which_is_the_oldest(log: LogStore, tmp_path: P
     log.close()
 
 
-def test_only_what_is_compacted_is_pruned(log: LogStore) -> None:
+def test_only_compacted_entries_are_pruned(log: LogStore) -> None:
     append(log, 50)
     log.compact(Index(31), stand_in(log, 40))
     with pytest.raises(LedgerError, match="only what is compacted"):

@@ -76,7 +76,7 @@ def test_only_a_lowering_is_synced(path: Path, monkeypatch: pytest.MonkeyPatch) 
     opened.close()
 
 
-def test_a_disk_that_refuses_is_told(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_disk_error_is_reported(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def full(*_: object) -> int:
         raise OSError(errno.ENOSPC, "No space left on device")
 

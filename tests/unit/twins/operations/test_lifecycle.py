@@ -138,7 +138,7 @@ def test_only_a_relationship_that_is_there_is_removed(chain: Chain):
     assert relationships(chain.state, PUMP) == ()
 
 
-def test_a_retired_twin_is_no_target_but_can_be_left(chain: Chain):
+def test_a_retired_twin_is_no_new_target_but_relationships_to_it_can_be_removed(chain: Chain):
     chain.submit(relate("pump", "feeds", "tank"))
     chain.submit(retire("tank"))
     assert chain.outcome(relate("pump", "fills", "tank")) == "TWIN_RETIRED"
@@ -164,7 +164,7 @@ def test_a_retired_twin_names_its_successor(chain: Chain):
     assert (tank.retired, tank.successor_id) == (True, None)
 
 
-def test_what_is_written_says_where_it_came_from(chain: Chain):
+def test_written_values_record_their_origin(chain: Chain):
     chain.append(time_us=START_US + 9)
     raw = chain.sign(
         update("pump", set_("x", 1), observed=START_US - 5),

@@ -250,7 +250,7 @@ BAD: dict[str, tuple[wire.Operation, Code]] = {
     "path",
     ["", "reported", "reported/a/b", "desired/x", "relationship", "relationship/x/y:1"],
 )
-def test_a_rule_may_stand_at_every_part_of_a_twin(path: str):
+def test_a_rule_may_apply_to_every_part_of_a_twin(path: str):
     operation = read_operation(rule_at(path), DEFAULT_LIMITS).value
     assert isinstance(operation, PutAccessRule)
     assert operation.rule.path == path

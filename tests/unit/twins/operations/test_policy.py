@@ -50,7 +50,7 @@ def chain() -> Chain:
 TECHNICIAN = signer("maker/OPERATOR")
 
 
-def test_a_grant_lets_a_stranger_write_there_and_nowhere_else(chain: Chain):
+def test_a_grant_lets_another_members_identity_write_there_and_nowhere_else(chain: Chain):
     chain.submit(put_rule("pump", "member:maker", WRITE, path="reported/motor"))
     assert chain.outcome(update("pump", set_("motor/hours", 1)), by=[TECHNICIAN]) == "COMMITTED"
     assert chain.outcome(update("pump", set_("flow", 1)), by=[TECHNICIAN]) == "ACCESS_DENIED"
@@ -58,13 +58,13 @@ def test_a_grant_lets_a_stranger_write_there_and_nowhere_else(chain: Chain):
     assert chain.outcome(both, by=[TECHNICIAN]) == "ACCESS_DENIED"
 
 
-def test_what_one_author_may_and_what_another_may_add_up_path_by_path(chain: Chain):
+def test_the_permissions_of_two_authors_add_up_path_by_path(chain: Chain):
     chain.submit(put_rule("pump", "member:maker", WRITE, path="reported/motor"))
     both = update("pump", set_("motor/hours", 2), set_("flow", 1))
     assert chain.outcome(both, by=[TECHNICIAN, signer("utility/DEVICE")]) == "COMMITTED"
 
 
-def test_a_revocation_takes_from_the_owners_devices_what_the_default_gives(chain: Chain):
+def test_a_revocation_removes_default_permissions_from_the_owners_devices(chain: Chain):
     revoked = put_rule("pump", "member:utility:device", WRITE, path="desired", effect=Effect.REVOKE)
     chain.submit(revoked)
     device = [signer("utility/DEVICE")]
@@ -98,7 +98,7 @@ def test_retiring_needs_transfer(chain: Chain):
     assert chain.outcome(retire("pump"), by=[TECHNICIAN]) == "COMMITTED"
 
 
-def test_who_administers_a_path_rules_there_and_nowhere_else(chain: Chain):
+def test_an_administrator_of_a_path_sets_rules_there_and_nowhere_else(chain: Chain):
     chain.submit(put_rule("pump", "member:maker", ADMINISTER, path="reported/motor"))
     below = put_rule("pump", "everyone", READ, path="reported/motor/hours")
     above = put_rule("pump", "everyone", READ, path="reported")
@@ -242,7 +242,7 @@ def test_rules_of_long_names_are_bounded_by_their_bytes():
     assert chain.outcome(put_rule("pump", "everyone", READ, path=long[:200])) == "COMMITTED"
 
 
-def test_lowered_limits_never_keep_a_rule_or_a_sign_off(chain: Chain):
+def test_lowered_limits_never_prevent_removing_a_rule_or_a_sign_off(chain: Chain):
     """Or nobody could take back what was granted while more was allowed."""
     deep = "reported/a/b/c"
     paths = ("", "reported", deep)

@@ -120,7 +120,7 @@ def test_no_property_lies_below_another(chain: Chain, there: str, wanted: str):
     assert values(chain) == {f"reported/{wanted}": 1}
 
 
-def test_conflicts_are_seen_within_one_operation_and_at_birth(chain: Chain):
+def test_conflicts_are_seen_within_one_operation_and_at_creation(chain: Chain):
     assert outcome(chain, set_("a/b", 1), set_("a", 1)) == "PATH_CONFLICT"
     assert chain.outcome(create("tank", set_("a", 1), set_("a/b", 1))) == "PATH_CONFLICT"
 
