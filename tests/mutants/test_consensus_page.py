@@ -46,7 +46,7 @@ def test_every_scenario_guards_a_feature() -> None:
     assert scenarios - guards == set()
 
 
-def test_every_file_of_the_core_is_in_the_table_or_holds_only_documentation() -> None:
+def test_every_file_of_the_core_is_in_the_table_or_is_exempt() -> None:
     words = {"__init__", "types", "value", "errors", "configuration", "messages", "invariant"}
     faces = {"ready", "settings", "dropped"}
     core = {path.stem for path in (ROOT / SOURCES[0]).glob("*.py")}

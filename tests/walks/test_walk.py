@@ -34,7 +34,7 @@ def test_a_failing_walk_is_shrunk_to_the_steps_that_it_needs():
     assert shrunk.failure is not None
 
 
-def test_of_a_walk_that_does_not_fail_nothing_is_left_out():
+def test_a_walk_that_does_not_fail_is_not_shrunk():
     steps = [Step(Kind.VOTE, 0, 0), Step(Kind.KILL, 0, 0)]
     shrunk = shortest(fragile, walk(fragile, steps))
     assert shrunk.commands == ("vote", "kill")

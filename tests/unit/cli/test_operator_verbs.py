@@ -160,7 +160,7 @@ def test_identities_are_admitted_and_revoked(talk: Run, tmp_path: Path) -> None:
         ({"valid_from_us": 1 << 60}, ["not yet", f"{1 << 60} us", "-"]),
     ],
 )
-def test_of_every_identity_it_is_listed_whether_it_may_sign_now_and_until_when(
+def test_the_identity_list_says_whether_each_may_sign_now_and_until_when(
     fields: dict[str, Any], displayed: list[str], talk: Run, node: FakeNode
 ) -> None:
     key = bytes(32)

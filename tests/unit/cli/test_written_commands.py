@@ -57,7 +57,7 @@ echo '{"set": {"flow": 1}}' | twinledger tx submit - --receipt "a b"   # twinled
         "ls && twinledger explode",
     ],
 )
-def test_what_the_command_line_would_refuse_is_found(written: str) -> None:
+def test_a_command_that_the_command_line_would_refuse_is_detected(written: str) -> None:
     (words,) = blocks_of(f"```sh\n{written}\n```")
     with pytest.raises(click.UsageError):
         understand(words)

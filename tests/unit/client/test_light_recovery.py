@@ -97,7 +97,7 @@ async def test_a_head_above_the_fork_is_never_given_up_and_the_truncation_is_nam
 
 
 @looped
-async def test_what_a_node_does_not_prove_explains_nothing(node, tmp_path) -> None:
+async def test_an_unproven_recovery_explains_nothing(node, tmp_path) -> None:
     """It says that it is of another epoch, and shows no recovery."""
 
     def lie(request: pb.ProveRequest) -> pb.ProveResponse | None:

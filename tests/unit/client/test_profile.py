@@ -87,7 +87,7 @@ def test_a_profile_names_its_first_node_until_that_is_gone(tmp_path):
         ("chain_id = [", "profile.toml"),
     ],
 )
-def test_what_is_wrong_with_a_profile_is_named(tmp_path, text, expected):
+def test_a_fault_in_a_profile_is_named(tmp_path, text, expected):
     assert expected in fault(tmp_path, text)
 
 

@@ -40,7 +40,7 @@ def test_the_only_node_is_not_checked_against_itself() -> None:
     assert seen.height == 1_000
 
 
-def test_what_is_proven_is_never_given_up() -> None:
+def test_a_proven_height_is_never_given_up() -> None:
     seen = claimed(1_000)
     seen.prove(900)
     for node in (ONE, OTHER, ONE, OTHER):

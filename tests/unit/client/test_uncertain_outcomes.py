@@ -307,7 +307,7 @@ class Cutting(FakeNode):
 @pytest.mark.parametrize("reason", [None, Refusal("IDENTITY_REVOKED")])
 @pytest.mark.parametrize("begins", [True, False], ids=["first", "second"])
 @looped
-async def test_of_many_those_that_a_node_may_have_are_not_refused_with_the_others(
+async def test_in_a_batch_uncertain_transactions_are_not_refused_with_the_others(
     nodes: Nodes, identity: Identity, reason: Refusal | None, begins: bool
 ) -> None:
     """The node is the first to have them, or is asked about what the first one refused."""

@@ -85,7 +85,7 @@ NESTED.append(NESTED)
         (NESTED, Code.VALUE_TOO_DEEP),
     ],
 )
-def test_what_no_typed_value_can_hold_is_refused(value: Any, code: Code) -> None:
+def test_an_unrepresentable_value_is_refused(value: Any, code: Code) -> None:
     with pytest.raises(LedgerError) as raised:
         to_message(value)
     assert raised.value.code is code

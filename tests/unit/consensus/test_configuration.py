@@ -61,7 +61,7 @@ def test_a_cut_encoding_is_refused(cut: int) -> None:
         Configuration((A,)).encode().replace(b"a", b"\xff"),
     ],
 )
-def test_what_is_not_canonical_or_not_sound_is_refused(wrong: bytes) -> None:
+def test_a_non_canonical_or_unsound_encoding_is_refused(wrong: bytes) -> None:
     with pytest.raises(BadConfiguration):
         Configuration.decode(wrong)
 

@@ -74,7 +74,7 @@ def test_bytes_are_a_canonically_encoded_proof_or_are_refused(
         "neither elected nor not",
     ],
 )
-def test_what_is_malformed_is_refused(data: bytes) -> None:
+def test_a_malformed_proof_is_refused(data: bytes) -> None:
     with pytest.raises(ValueError, match=r"proof|decode"):
         QuorumProof.decode(data)
 

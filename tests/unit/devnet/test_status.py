@@ -39,11 +39,13 @@ def test_the_leader_is_the_one_that_all_follow_and_that_says_so() -> None:
         [view(A, B), view(B, B, LEADS), silent(C)],
     ],
 )
-def test_without_one_that_all_follow_and_that_says_so_there_is_none(views: list[NodeView]) -> None:
+def test_there_is_no_leader_unless_all_follow_one_node_that_claims_to_lead(
+    views: list[NodeView],
+) -> None:
     assert agreed_leader(views) is None
 
 
-def test_of_two_that_say_that_they_lead_the_one_of_the_newer_term_does() -> None:
+def test_of_two_nodes_that_claim_to_lead_the_one_with_the_newer_term_is_the_leader() -> None:
     views = [view(A, A, LEADS, term=1), view(B, B, LEADS, term=2)]
     assert leader_of(views) is views[1]
 

@@ -134,7 +134,7 @@ def test_a_prepared_transaction_is_not_prepared_again(
     assert Receipt.decode(with_prepared(chain, raw, [prepared]).receipts[0]).committed
 
 
-def test_what_was_prepared_by_other_limits_is_prepared_again(chain: Chain):
+def test_a_transaction_prepared_under_other_limits_is_prepared_again(chain: Chain):
     raw = chain.sign(create("a"), create("b"))
     narrow = replace(chain.genesis.limits, max_operations=1)
     prepared = prepare(raw, narrow, chain.genesis.chain_id)

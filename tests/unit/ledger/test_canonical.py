@@ -157,7 +157,7 @@ def test_numbers_that_are_not_finite_are_refused(number: float):
     "value",
     [2**63, -(2**63) - 1, Timestamp(2**63), "\ud800", {"\ud800": 1}, {1: 2}, (1, 2), 1j, object()],
 )
-def test_what_has_no_encoding_is_refused(value: Any):
+def test_a_value_without_an_encoding_is_refused(value: Any):
     with refused(Code.BAD_VALUE):
         encode(value)
     with refused(Code.BAD_VALUE):

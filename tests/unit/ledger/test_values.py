@@ -86,6 +86,6 @@ def test_eight_levels_nest_and_no_more():
 
 
 @pytest.mark.parametrize("value", [2**63, "\ud800", {1: 2}, {"\ud800": 1}, (1,), object(), [1j]])
-def test_what_the_wire_cannot_carry_is_refused(value: Any):
+def test_a_value_that_the_wire_cannot_carry_is_refused(value: Any):
     with refused(Code.BAD_VALUE):
         to_wire(value)

@@ -131,7 +131,7 @@ def test_a_gap_is_found(data: Path, tmp_path: Path) -> None:
     assert raised.value.code is Code.BACKUP_INVALID
 
 
-def test_what_a_killed_backup_left_half_written_is_not_read(data: Path, tmp_path: Path) -> None:
+def test_half_written_files_of_a_killed_backup_are_not_read(data: Path, tmp_path: Path) -> None:
     write_backup(data, tmp_path / "backup")
     (path,) = (tmp_path / "backup" / "blocks").iterdir()
     # As `write_durably` leaves it between the writing and the renaming.

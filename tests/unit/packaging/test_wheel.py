@@ -143,7 +143,7 @@ def test_a_proof_is_verified_by_the_base_alone(
     assert done.stdout.startswith("PROVEN\n")
 
 
-def test_the_base_brings_no_server_library(bare: BareInstall) -> None:
+def test_the_base_install_includes_no_server_library(bare: BareInstall) -> None:
     done = bare.run("python", "-m", "pip", "list", "--format=freeze")
     installed = {line.split("==")[0].lower() for line in done.stdout.splitlines()}
     assert {"twinledger", "pynacl", "protobuf", "click"} <= installed

@@ -73,7 +73,7 @@ def test_a_changes_own_head_may_have_been_signed_again_by_more_before_a_restart(
     assert node.keeper.gathering.barrier is None
 
 
-def test_a_crash_may_leave_a_newest_certificate_of_before_the_last_change():
+def test_a_crash_may_leave_a_newest_certificate_that_predates_the_last_change():
     """One node less certifies after the change; its name stands in what it certified before."""
     branch = Branch("a")
     node = restored(

@@ -123,7 +123,7 @@ def test_a_node_of_a_non_member_is_refused():
         judge(file, FOUR, CHAIN)
 
 
-def test_so_many_members_bring_a_node_that_what_they_certify_binds_a_quorum():
+def test_enough_members_must_bring_a_node_to_form_a_certificate_quorum():
     judge(signed(recovery("abc"), "abd"), FOUR, CHAIN)
     with refused(Code.RECOVERY_QUORUM, "2 members bring a node"):
         judge(signed(recovery("ab"), "abc"), FOUR, CHAIN)

@@ -93,7 +93,7 @@ def test_the_kernel_drops_new_connections_of_a_barred_address_and_keeps_open_one
         assert accepted() == "127.0.0.9"
 
 
-def test_of_ipv6_a_whole_network_is_barred():
+def test_an_ipv6_address_is_barred_with_its_whole_network():
     with socket.create_server(("::1", 0), family=socket.AF_INET6) as listening:
         address = listening.getsockname()[:2]
         keep_out(listening, [*MANY_IPV4, *MANY_IPV6, bytes(8)])

@@ -74,7 +74,7 @@ def test_whatever_an_identity_and_its_member_submit_others_have_room(size: int, 
     assert fill(pool, ELSEWHERE, 200_000, size, work) >= alone // 2
 
 
-def test_an_identity_that_keeps_a_pool_full_cannot_block_what_it_sent_to_another_node():
+def test_an_identity_that_keeps_a_pool_full_cannot_block_transactions_from_another_node():
     clock = itertools.count()
     pool = Pool(max_transactions=1_000, max_bytes=1 << 20, now_s=lambda: next(clock) * 1e-6)
     number = itertools.count(step=1_000)

@@ -42,7 +42,7 @@ def load(folder: Path, keys: NodeKeys, presented: bytes | None = None) -> NodeKe
     return NodeKeys.load(folder, Node(NODE_ID, "a:1", "a:2", True, witness, log, certificates))
 
 
-def test_a_key_that_is_added_stands_beside_the_first(tmp_path, keys):
+def test_an_added_key_is_held_beside_the_first(tmp_path, keys):
     added = add_transport(tmp_path, NAME)
     check(added, NODE_ID)
     first = keys.transports[0].certificate

@@ -171,7 +171,7 @@ def test_a_peer_whose_certificate_has_expired_is_cut_off_but_only_a_removed_one_
     asyncio.run(story())
 
 
-def test_the_streams_of_a_member_that_is_shut_out_are_cut_off_and_none_is_let_in_again() -> None:
+def test_the_streams_of_a_member_that_is_shut_out_are_cut_off_and_none_is_accepted_again() -> None:
     async def story() -> None:
         replica = FakeReplica()
         records = NodeRecords(NodeId("me"), [record(b"old")], 0)
@@ -342,7 +342,7 @@ async def test_forwarded_transactions_are_accepted_in_order_of_arrival() -> None
 
 
 @looped
-async def test_a_peer_that_is_removed_while_its_greeting_waits_is_not_let_in() -> None:
+async def test_a_peer_that_is_removed_while_its_greeting_waits_is_not_accepted() -> None:
     records = NodeRecords(NodeId("me"), [record(b"its")], 0)
 
     async def removed(_: float) -> None:

@@ -145,7 +145,7 @@ def test_a_retired_twin_is_no_new_target_but_relationships_to_it_can_be_removed(
     assert chain.outcome(unrelate("pump", "feeds", "tank")) == "COMMITTED"
 
 
-def test_what_retired_twins_relate_to_can_get_its_room_back():
+def test_removing_a_retired_twins_relationship_frees_room_at_its_target():
     """Devices are replaced for as long as the thing lives that they belong to."""
     chain = Chain(Limits(max_relationships=1))
     chain.submit(create("tank"), create("old"), create("new"))
