@@ -262,5 +262,5 @@ def test_a_node_that_is_refused_diagnoses_the_reason_itself(node):
         f"CERTIFICATE_MISMATCH {node.peer_address} shows the node's instead of nobody's"
     )
     assert diagnosis_of(presented, other) == (
-        f"CERTIFICATE_REFUSED {node.peer_address} does not take nobody's"
+        f"CERTIFICATE_REFUSED {node.peer_address} does not accept nobody's"
     )

@@ -84,7 +84,7 @@ async def status(layout: Layout, node: NodeEntry) -> Any:
 async def says_why_it_is_alone(layout: Layout, harmful: NodeEntry, others: list[NodeEntry]) -> None:
     """Waits until the shut-out node's status names the nodes that shut it out."""
     deadline = time.monotonic() + WITHIN_S
-    wanted = [f"{node.name} neither hears nor calls {harmful.name}" for node in others]
+    wanted = [f"{node.name} exchanges no messages with {harmful.name}" for node in others]
     while True:
         seen = str(await status(layout, harmful))
         if all(each in seen for each in wanted):

@@ -91,10 +91,10 @@ def connect(
         file = Path(profile)
         profile = Profile.load(file)
     if insecure:
-        raise LedgerError(Code.BAD_REQUEST, "the profile says whether plaintext is spoken")
+        raise LedgerError(Code.BAD_REQUEST, "with a profile, set insecure in the profile")
     expected_chain_id = _chain_id(chain_id) or profile.chain_id
     if expected_chain_id != profile.chain_id:
-        raise LedgerError(Code.WRONG_CHAIN, f"the profile is of {profile.chain_id.hex()}")
+        raise LedgerError(Code.WRONG_CHAIN, f"the profile is for chain {profile.chain_id.hex()}")
     nodes = _pinned(addresses, profile, tokens, discover)
     session = Session(nodes, identity, expected_chain_id, timeout_seconds, profile=profile)
     chosen = bool(addresses or profile.first_node)

@@ -100,7 +100,9 @@ class OperatedNode:
             if status.leader_id not in (None, previous_leader):
                 return Leadership(status.leader_id or "", status.term)
             await asyncio.sleep(_POLL_SECONDS)
-        detail = f"{previous_leader} leads on; the calls of {', '.join(callers)} are too few"
+        detail = (
+            f"{previous_leader} still leads; too few called to replace it: {', '.join(callers)}"
+        )
         raise LedgerError(Code.TRANSFER_FAILED, detail)
 
     async def drain(self, *, timeout_seconds: float | None = None) -> None:

@@ -73,7 +73,7 @@ def check_settled(consortium: Consortium) -> None:
     """
     removed = [node.node_id for name, node in consortium.leaving if not consortium.member(name)]
     if removed:
-        detail = f"{removed[0]} leaves just now: remove one member after the other"
+        detail = f"{removed[0]} is still leaving: remove one member after the other"
         raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)
 
 

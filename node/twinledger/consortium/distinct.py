@@ -19,13 +19,13 @@ def describe_duplicate(members: Sequence[Member]) -> str:
     """Describes a name or a key that occurs twice among the members; empty if none does."""
     name = doubled([member.name for member in members])
     if name is not None:
-        return f"the member {names.excerpt(name)} stands there twice"
+        return f"the member {names.excerpt(name)} appears twice"
     # Admins and nodes must not share keys either: a key has one owner and one purpose.
     admins = [admin.public_key for member in members for admin in member.admins]
     nodes = [node for member in members for node in member.nodes]
     signing = [key for node in nodes for key in (node.witness_key, node.log_key)]
     key = doubled([*admins, *signing])
-    return "" if key is None else f"the key {key.hex()} stands there twice"
+    return "" if key is None else f"the key {key.hex()} appears twice"
 
 
 def doubled(values: Sequence[Any]) -> Any:

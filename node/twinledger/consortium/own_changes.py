@@ -34,5 +34,5 @@ def count_own_change(state: StateDraft, member: MemberName, time_us: int) -> Non
     if day != today:
         count = 0
     if count >= CHANGES_A_DAY:
-        raise LedgerError(Code.TOO_MANY_CHANGES, f"{member} made {count} today")
+        raise LedgerError(Code.TOO_MANY_CHANGES, f"{member} made {count} changes today")
     state.put(key, _COUNTED.encode(count + 1, today))

@@ -240,7 +240,7 @@ def _checked_endorsement(
     try:
         endorsement.check(origin)
     except LedgerError:
-        detail = f"the signature of {member.name}/{supplied.admin} is not of this change"
+        detail = f"the signature of {member.name}/{supplied.admin} does not cover this change"
         raise LedgerError(Code.BAD_ENDORSEMENT, detail) from None
     return endorsement
 

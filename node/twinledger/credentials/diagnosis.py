@@ -82,7 +82,7 @@ def explain(
         detail = f"{address} shows {describe(handshake.certificate)} instead of {wanted}"
         return LedgerError(Code.CERTIFICATE_MISMATCH, detail)
     if own is not None and handshake.disconnected:
-        detail = f"{address} does not take {describe(own.certificate)}"
+        detail = f"{address} does not accept {describe(own.certificate)}"
         return LedgerError(Code.CERTIFICATE_REFUSED, detail)
     return None
 

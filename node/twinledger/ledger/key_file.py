@@ -107,7 +107,7 @@ class StoredKey:
         try:
             private = _box(passphrase, self.seal.salt, self.seal.cost).decrypt(self.seal.box)
         except nacl.exceptions.CryptoError:
-            raise LedgerError(Code.KEY_LOCKED, f"{self.name}: it is another passphrase") from None
+            raise LedgerError(Code.KEY_LOCKED, f"{self.name}: wrong passphrase") from None
         return StoredKey(self.purpose, self.name, self.public_key, bytes(private))
 
     @classmethod
@@ -157,10 +157,10 @@ def _read_seal(content: dict[str, Any]) -> Seal:
     cost = SealCost(content["operations"], content["memory"])
     # Testing a non-int against a range compares it with every element, for minutes.
     if type(cost.operations) is not int or type(cost.memory) is not int:
-        raise TypeError("what its seal costs is not told in whole numbers")
+        raise TypeError("its seal's cost parameters are not integers")
     salt = bytes.fromhex(content["salt"])
     if cost.operations not in _OPERATIONS or cost.memory not in _MEMORY:
-        raise ValueError("its seal asks for more or less work than any of ours")
+        raise ValueError("its seal's cost parameters are outside the supported range")
     if len(salt) != nacl.pwhash.argon2id.SALTBYTES:
         raise ValueError("its salt has a wrong length")
     return Seal(salt, cost, bytes.fromhex(content["sealed_key"]))

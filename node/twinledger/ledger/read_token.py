@@ -110,7 +110,7 @@ class ReadToken:
         try:
             keys.verify(public_key, domains.READ_TOKEN + self.body, self.signature)
         except LedgerError:
-            raise LedgerError(Code.TOKEN_REFUSED, "nobody known has signed it") from None
+            raise LedgerError(Code.TOKEN_REFUSED, "its signer is unknown") from None
 
 
 def make_token(

@@ -161,24 +161,24 @@ def decode_refusals(raw: bytes) -> tuple[Refusal, ...]:
     """
     items = decode(raw)
     if not isinstance(items, list):
-        raise LedgerError(Code.MALFORMED, "they are no refusals")
+        raise LedgerError(Code.MALFORMED, "the list of refusals is malformed")
     return tuple([_decode_refusal(item) for item in items])
 
 
 def _decode_refusal(item: CanonicalValue) -> Refusal:
     if _kinds(item) != [int, str, int]:
-        raise LedgerError(Code.MALFORMED, "it is no refusal")
+        raise LedgerError(Code.MALFORMED, "a refusal is malformed")
     index, code, failed = cast("list[Any]", item)
     # It may come from another node's snapshot, and no hash vouches for it.
     possible = index in _POSITIONS and (failed == NO_OPERATION or failed in _POSITIONS)
     if not possible or not _CODE.fullmatch(code):
-        raise LedgerError(Code.MALFORMED, "a refusal names a position or a code that cannot be")
+        raise LedgerError(Code.MALFORMED, "a refusal has an invalid position or code")
     return Refusal(index, code, None if failed == NO_OPERATION else failed)
 
 
 def _decode_event(event: CanonicalValue) -> Event:
     if _kinds(event) != [str, str, int]:
-        raise LedgerError(Code.MALFORMED, "it is no event of a receipt")
+        raise LedgerError(Code.MALFORMED, "a receipt's event is malformed")
     kind, subject, version = cast("list[Any]", event)
     if kind not in _EVENT_KINDS:
         raise LedgerError(Code.MALFORMED, "a receipt's event is of an unknown kind")

@@ -39,6 +39,6 @@ def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
     if len(written) != size:
         raise LedgerError(Code.UNKNOWN_FIELD, f"in {kind.DESCRIPTOR.name}")
     if written != raw:
-        detail = f"a {kind.DESCRIPTOR.name} is not written in its one form"
+        detail = f"a {kind.DESCRIPTOR.name} is not canonically encoded"
         raise LedgerError(Code.MALFORMED, detail)
     return message

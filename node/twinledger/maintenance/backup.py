@@ -97,7 +97,7 @@ def restore_backup(
     if not (backup / "blocks").is_dir():
         raise backup_invalid(f"{backup} has a genesis.json, but no folder of blocks")
     if not is_name(node_id):
-        raise LedgerError(Code.CONFIG_INVALID, f"{excerpt(node_id)} can name no node")
+        raise LedgerError(Code.CONFIG_INVALID, f"{excerpt(node_id)} is not a valid node id")
     if any(node.node_id == node_id for _, node in Genesis.parse(genesis).nodes):
         raise LedgerError(
             Code.CONFIG_INVALID, f"{node_id} is a node of the genesis file; a backup needs a new id"

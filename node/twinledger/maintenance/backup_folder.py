@@ -80,7 +80,7 @@ class BackupFolder:
         with as_storage_failure(f"make the folder {self.path}"):
             # `blocks` is created first, so every backup has it; a node's folder does not.
             if self.path.exists() and not self._blocks.is_dir() and any(self.path.iterdir()):
-                raise backup_invalid(f"{self.path} holds something else than a backup")
+                raise backup_invalid(f"{self.path} holds something other than a backup")
             self._blocks.mkdir(parents=True, exist_ok=True)
             genesis_file = self.path / "genesis.json"
             if not genesis_file.exists():

@@ -266,7 +266,7 @@ def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]
     opening = None
     if applied >= fork:
         if header_hash(old.stores.chain.header_bytes(fork)) != recovery.fork.header_hash:
-            raise LedgerError(Code.RECOVERY_OTHER_HISTORY, f"its block of {fork} is another one")
+            raise LedgerError(Code.RECOVERY_OTHER_HISTORY, f"its block at height {fork} differs")
         judge(recovery, old.consortium_at(fork), recovery.chain_id)
         old.check_unused(recovery.members)
         configuration = configuration_of(old.configuration_at(fork), recovery)

@@ -68,4 +68,4 @@ async def _remaining_node(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, 
         with suppress(LedgerError):
             node = ledger.node(record.node_id)
             return node, await node.status(timeout_seconds=_STATUS_SECONDS)
-    raise LedgerError(Code.QUORUM_IMPOSSIBLE, "no node answers of those that would stay")
+    raise LedgerError(Code.QUORUM_IMPOSSIBLE, "none of the remaining nodes answers")

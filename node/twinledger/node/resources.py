@@ -76,7 +76,9 @@ class Resources:
         """
         genesis = _read_genesis(folder, configuration)
         if peer_profile is not None and peer_profile.chain_id != folder.chain_id:
-            raise LedgerError(Code.WRONG_CHAIN, f"the profile is of {peer_profile.chain_id.hex()}")
+            raise LedgerError(
+                Code.WRONG_CHAIN, f"the profile is for chain {peer_profile.chain_id.hex()}"
+            )
         ask_once = AskOnce(ask_passphrase)
         stores = folder.open_stores(
             kept_heights=configuration.storage.kept_heights, check_read=check_read

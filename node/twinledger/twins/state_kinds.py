@@ -253,7 +253,7 @@ def state_leaf_kind(key: bytes, refusal: Code) -> StateLeafKind:
     """Returns the kind of a key of the state tree, or raises `refusal`."""
     kind = kind_of(key, refusal)
     if not isinstance(kind, StateLeafKind):
-        raise LedgerError(refusal, "that is no leaf of the state tree but of a twin's")
+        raise LedgerError(refusal, "that key belongs to a twin's tree, not to the state tree")
     return kind
 
 

@@ -85,7 +85,7 @@ async def test_a_liar_makes_no_old_state_look_newer() -> None:
 
 @looped
 async def test_too_few_agreeing_nodes_are_named_in_the_error() -> None:
-    with refused(Code.NOT_AGREED, "2 of 5 must, and these do: n2"):
+    with refused(Code.NOT_AGREED, "2 of 5 must agree, and these do: n2"):
         await answer(None, (5, "one"), None, None, None)
     with refused(Code.NOT_AGREED, "none"):
         await answer(None, None)

@@ -20,7 +20,7 @@ from twinledger.client.sending import pipeline
 CLOCK = Refusal("TOKEN_EXPIRED", detail="by this node's clock it was made 3600 s ago")
 REFUSALS = [
     CLOCK,
-    Refusal("TOKEN_REFUSED", detail="nobody known has signed it"),
+    Refusal("TOKEN_REFUSED", detail="its signer is unknown"),
     Refusal("IDENTITY_NOT_VALID"),
     Refusal("RATE_LIMITED", retry_after_us=3_600_000_000),
     Refusal("LIFETIME_TOO_LONG"),

@@ -67,7 +67,7 @@ async def test_one_transaction_that_is_too_large_has_its_outcome_without_any_nod
     large = operations.update_twin("pump-7", [operations.set_property("text", text)])
     async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
         outcomes = [outcome async for outcome in ledger.submit_many([large])]
-        with refused(Code.TOO_LARGE, "whatever is agreed"):
+        with refused(Code.TOO_LARGE, "the protocol's hard limit"):
             await ledger.submit(large)
     assert [outcome.error.code for outcome in outcomes if outcome.error] == [Code.TOO_LARGE]
     assert not node.messages

@@ -118,7 +118,7 @@ BAD: dict[str, tuple[bytes, str]] = {
     "a number of 21 digits": (b"[" + b"9" * 21 + b"]", "is not JSON"),
     "an endless number": (b"[" + b"9" * 5_000 + b"]", "is not JSON"),
     "NaN": (b'{"format": NaN}', "NaN is no JSON"),
-    "a key twice": (b'{"format": 1, "format": 1}', "stands twice"),
+    "a key twice": (b'{"format": 1, "format": 1}', "a key appears twice"),
     "a list": (b"[]", "the file is not an object"),
     "too large": (b" " * 1_048_577, "more than 1048576 bytes"),
     "an unknown key": (at("colour", value=1), "unknown key 'colour'"),
@@ -162,7 +162,7 @@ BAD: dict[str, tuple[bytes, str]] = {
     "no admin": (at("members", 0, "admins", value=[]), "members[0].admins is not a list"),
     "an admin twice": (
         at("members", 0, "admins", value=GOOD["members"][0]["admins"] * 2),
-        "the admin of members[0] 'admin' stands",
+        "the admin of members[0] 'admin' appears",
     ),
     "21 admins": (
         at("members", 0, "admins", value=GOOD["members"][0]["admins"] * 21),
@@ -198,7 +198,7 @@ BAD: dict[str, tuple[bytes, str]] = {
 }
 MAKERS = GOOD["members"][1]
 DOUBLED: dict[str, tuple[bytes, str]] = {
-    "a member": (at("members", 1, value=GOOD["members"][0]), "the member 'utility' stands"),
+    "a member": (at("members", 1, value=GOOD["members"][0]), "the member 'utility' appears"),
     "a witness key": (at(*NODE, "witness_key", value=MAKERS["node"]["witness_key"]), "the key"),
     "a log key": (at(*NODE, "log_key", value=MAKERS["node"]["witness_key"]), "the key"),
     "an admin's key": (

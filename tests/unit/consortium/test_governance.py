@@ -363,7 +363,7 @@ def test_members_are_removed_one_after_the_other():
     """Those before a removal certify it; with several at once too few of them would be left."""
     world = World.of(7)
     world.pass_(remove("g"))
-    with refused(Code.QUORUM_IMPOSSIBLE, "g-1 leaves just now"):
+    with refused(Code.QUORUM_IMPOSSIBLE, "g-1 is still leaving"):
         world.pass_(remove("f"))
     world.everybody_votes()
     world.pass_(remove("f"))

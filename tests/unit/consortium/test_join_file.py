@@ -57,7 +57,7 @@ def test_every_key_must_have_signed(missing: str):
 
 @pytest.mark.parametrize("stolen", SIGNERS)
 def test_a_key_that_the_maker_does_not_have_is_refused(stolen: str):
-    with refused(Code.JOIN_INVALID, "does not fit"):
+    with refused(Code.JOIN_INVALID, "does not verify"):
         build_join(member("maker", 7100), {**SIGNERS, stolen: signer("thief").key})
 
 

@@ -131,10 +131,10 @@ def test_a_node_is_replaced_by_its_admin_alone_and_its_id_is_dead_for_ever():
 
 def test_a_replacement_is_of_the_same_member_and_its_admins():
     world = World.of(2)
-    with refused(Code.JOIN_INVALID, "not of a"):
+    with refused(Code.JOIN_INVALID, "does not match a and"):
         world.act("a", ReplaceNode(NodeId("a-1"), join_of("new", 5000)))
     world.act("a", RotateKey(IdentityName("a/admin"), NEW_KEY))
-    with refused(Code.JOIN_INVALID, "not of a"):
+    with refused(Code.JOIN_INVALID, "does not match a and"):
         world.act("a", ReplaceNode(NodeId("a-1"), join_of("a", 5000, "a-2")))
 
 

@@ -137,7 +137,7 @@ def test_a_leaf_at_another_position_proves_no_absence():
     path, value_hash = path_of(b"7"), hash_value(THOUSAND[b"7"])
     forged = StateProof(End.OTHER_LEAF, presented.siblings, (path, value_hash))
     for key in (b"7", b"8", b"missing"):
-        with refused(Code.PROOF_INVALID, "key's way"):
+        with refused(Code.PROOF_INVALID, "this key's branch"):
             verify_absence(ROOT, key, forged)
 
 

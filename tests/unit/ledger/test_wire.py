@@ -91,14 +91,14 @@ def test_a_field_twice_out_of_order_or_longer_than_need_be_is_refused():
         tag(1, 2, padding=1) + varint(len(content)) + content + first + second,
         tag(1, 2) + varint(len(content), padding=1) + content + first + second,
     ):
-        with refused(Code.MALFORMED, "one form"):
+        with refused(Code.MALFORMED, "not canonically encoded"):
             read_message(SignedTransaction, raw)
 
 
 def test_a_default_that_is_written_is_refused():
-    with refused(Code.MALFORMED, "one form"):
+    with refused(Code.MALFORMED, "not canonically encoded"):
         read_message(BlockBody, tag(1, 0) + b"\x00")
-    with refused(Code.MALFORMED, "one form"):
+    with refused(Code.MALFORMED, "not canonically encoded"):
         read_message(ReadToken, tag(1, 2) + b"\x00")
 
 

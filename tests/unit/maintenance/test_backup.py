@@ -191,7 +191,7 @@ def test_a_folder_that_holds_something_else_is_no_backup(data: Path, tmp_path: P
         with pytest.raises(LedgerError) as raised:
             restore_backup(tmp_path / location, tmp_path / "new", NEW)
         assert raised.value.code is Code.BACKUP_INVALID
-    with pytest.raises(LedgerError, match="something else") as raised:
+    with pytest.raises(LedgerError, match="something other than") as raised:
         write_backup(data, tmp_path / "mine")
     assert raised.value.code is Code.BACKUP_INVALID
     assert [each.name for each in (tmp_path / "mine").iterdir()] == ["letter"]

@@ -227,7 +227,7 @@ def test_a_survivor_with_another_history_gives_nothing(old: Survivor, tmp_path: 
     path = tmp_path / "fresh"
     with (
         survivor(tmp_path / "other") as other,
-        refused(Code.RECOVERY_OTHER_HISTORY, f"block of {FORK}"),
+        refused(Code.RECOVERY_OTHER_HISTORY, f"block at height {FORK}"),
     ):
         begin_folder(path, other.folder.genesis, FRESH, recovery, other)
     assert not path.exists() or not any(path.iterdir())

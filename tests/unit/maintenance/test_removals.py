@@ -55,7 +55,7 @@ async def test_a_removal_needs_enough_others_and_nothing_uncertified_before_it(
 
 @looped
 async def test_the_member_being_removed_is_not_asked() -> None:
-    with refused(Code.QUORUM_IMPOSSIBLE, "no node answers of those that would stay"):
+    with refused(Code.QUORUM_IMPOSSIBLE, "none of the remaining nodes answers"):
         await remove_d("d", certified_height=5)
 
 

@@ -40,7 +40,7 @@ def test_a_proof_across_a_recovery_says_so_and_what_may_be_lost():
     (epoch_sentence,) = [sentence for sentence in proven.sentences if "epoch 1" in sentence]
     assert "goes on from height 6" in epoch_sentence
     assert "maker/admin, plant/admin, regulator/admin" in epoch_sentence
-    assert "heights 7 to 8 before may be lost" in epoch_sentence
+    assert "heights 7 to 8 may be lost" in epoch_sentence
 
 
 def test_a_head_of_the_new_epoch_leads_on_within_it():

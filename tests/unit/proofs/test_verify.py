@@ -223,7 +223,7 @@ def test_silence_is_refused_for_a_twin_that_was_updated():
         builder.silence_claim(PUMP, 3, 9)
     claim = builder.silence_claim(PUMP, 5, 9)
     earlier = builder.twin_claim(PUMP, 3).twin
-    with refused(Code.PROOF_SILENCE, "moved on"):
+    with refused(Code.PROOF_SILENCE, "history head changed"):
         verify(builder.bundle(replace(claim, first=earlier)), CHAIN_ID)
     with refused(Code.PROOF_SILENCE, "before the last"):
         verify(builder.bundle(replace(claim, first=claim.last)), CHAIN_ID)

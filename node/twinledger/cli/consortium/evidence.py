@@ -115,7 +115,7 @@ def _evidence_against(connection: Connection, witness: str) -> ListedEvidence:
     chosen = unsubmitted if len(matching) > 1 else matching
     if len(chosen) != 1:
         keys = ", ".join(each.public_key.hex()[:_KEY_DIGITS] for each in matching)
-        detail = f"{witness} means the keys {keys}: name one" if matching else witness
+        detail = f"{witness} matches the keys {keys}: name one" if matching else witness
         raise LedgerError(Code.EVIDENCE_NOT_FOUND, detail)
     return chosen[0]
 

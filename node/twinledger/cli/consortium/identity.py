@@ -30,7 +30,7 @@ def _future_time(ctx: click.Context, parameter: click.Parameter, text: str | Non
     """Parses a time in the future, or 0 for none; a click callback."""
     time_us = time_of(ctx, parameter, text)
     if time_us and time_us <= time.time_ns() // 1000:
-        raise click.BadParameter(f"{text} is over already")
+        raise click.BadParameter(f"{text} is in the past")
     return time_us
 
 

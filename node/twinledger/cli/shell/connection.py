@@ -115,7 +115,7 @@ class Connection:
                     if error.code is not Code.NOT_AGREED:
                         raise
                     words = ["twinledger", *sys.argv[1:], "--unverified", *self._own_node()]
-                    detail = f"{error.detail}. By the word of one node: `{shlex.join(words)}`"
+                    detail = f"{error.detail}. To trust a single node: `{shlex.join(words)}`"
                     raise LedgerError(error.code, detail) from error
                 finally:
                     # Warn after an error too: a missing record may just not be certified yet.

@@ -61,7 +61,7 @@ async def agreed(
                 await session.await_seen(deadline.remaining)
         if deadline.remaining <= _PAUSE_SECONDS:
             agreeing = ", ".join(best.nodes) if best else "none"
-            detail = f"{required} of {members} must, and these do: {agreeing}"
+            detail = f"{required} of {members} must agree, and these do: {agreeing}"
             if best and best.height < min_height:
                 detail += f"; they are at height {best.height}, this client has seen {min_height}"
             raise LedgerError(Code.NOT_AGREED, detail)

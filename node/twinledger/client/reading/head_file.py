@@ -48,7 +48,7 @@ class HeadFile:
             detail = f"{self.path} is no proof of a head ({error.detail or error.message}); move it"
             raise LedgerError(Code.CONFIG_INVALID, f"{detail} away only if you know why") from error
         if trust.chain_id != chain_id:
-            raise LedgerError(Code.WRONG_CHAIN, f"{self.path} is of {trust.chain_id.hex()}")
+            raise LedgerError(Code.WRONG_CHAIN, f"{self.path} is for chain {trust.chain_id.hex()}")
         return trust
 
     def save(self, raw: bytes, trust: TrustState) -> None:

@@ -143,7 +143,7 @@ def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None
         failed_operation=None if receipt.committed else reported.failed_operation,
     )
     if proven != reported:
-        raise LedgerError(Code.ANSWER_UNPROVEN, "another receipt is proven than was answered")
+        raise LedgerError(Code.ANSWER_UNPROVEN, "the receipt does not match its proof")
 
 
 @dataclass(frozen=True, slots=True)

@@ -114,7 +114,7 @@ async def check_denial(light: LightClient, timeout_seconds: float | None) -> Non
     key = identities.identity_key(name)
     raw = (await light.state([key], timeout_seconds))[0][key]
     if raw is not None and identities.IdentityRecord.decode(name, raw).role in READ_ALL:
-        raise LedgerError(Code.ANSWER_UNPROVEN, f"{name} may read everything, and is shown nothing")
+        raise LedgerError(Code.ANSWER_UNPROVEN, f"{name} may read everything, but was refused")
 
 
 def _decision(

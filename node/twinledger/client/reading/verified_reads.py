@@ -101,7 +101,7 @@ class VerifiedReads:
             twins = twins_of(answer.claim, answer.height)
             if next_id and next_id not in twins:
                 if answer.height >= page.height:
-                    detail = f"the page ends at {next_id}: no twin"
+                    detail = f"the page ends at {next_id}, which is not a twin"
                     raise LedgerError(Code.ANSWER_UNPROVEN, detail)
                 next_id = _last_certified([each for each in ids if each in twins])
             return [twins[each] for each in ids if each in twins], next_id
@@ -334,7 +334,9 @@ class VerifiedReads:
             _check_ascending(request.after_identity, names, next_name)
             if next_name and next_name not in names:
                 # With invented names, pages could go on forever.
-                raise LedgerError(Code.ANSWER_UNPROVEN, f"the page ends at {next_name}, unlisted")
+                raise LedgerError(
+                    Code.ANSWER_UNPROVEN, f"the page ends at {next_name}, which it does not list"
+                )
             proven = await self._identities(names, page.height, seconds)
             if next_name:
                 next_name = _last_certified([each.identity for each in proven])
@@ -399,4 +401,4 @@ def _check_ascending(after: str, names: Sequence[str], next_start: str) -> None:
     if any(one >= other for one, other in pairwise(order)):
         raise LedgerError(Code.ANSWER_UNPROVEN, "a page is not in order")
     if next_start and (next_start == after or next_start.encode() < order[-1]):
-        raise LedgerError(Code.ANSWER_UNPROVEN, "the next page does not lie behind this one")
+        raise LedgerError(Code.ANSWER_UNPROVEN, "the next page does not start after this one")

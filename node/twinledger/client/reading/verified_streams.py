@@ -85,7 +85,7 @@ async def _prove_last(light: LightClient, height: int, header: bytes) -> None:
     question = proofs.block_transactions(height)
     answer = await light.ask(question, min_height=height, at_head=False)
     if answer.claim.blocks[0].block.header != header:
-        raise _unproven(f"the certified block of height {height} is another one")
+        raise _unproven(f"the certified block of height {height} is a different block")
 
 
 async def history(
@@ -107,8 +107,8 @@ async def history(
         proven = transactions_of((await light.ask(question, seconds, at_head=False)).claim)
         updates = _contiguous(request, reported, proven)
         if not updates:
-            detail = f"{request.twin_id} has version {version}, and no update above"
-            raise _unproven(f"{detail} {request.after_version} is shown")
+            detail = f"{request.twin_id} has version {version}, but no update after version"
+            raise _unproven(f"{detail} {request.after_version} was returned")
         return updates
 
     while request.after_version < version:
@@ -154,7 +154,7 @@ async def watch(
         for each in updates:
             is_watched = each.twin_id in twin_ids or each.twin_id.startswith(prefix or "\0")
             if not is_watched and (twin_ids or prefix):
-                raise _unproven(f"it was not asked for {each.twin_id}")
+                raise _unproven(f"it includes {each.twin_id}, which is not watched")
         indexes = {each.origin.cursor.index for each in updates}
         question = proofs.block_transactions(height, indexes)
         answer = await light.ask(question, min_height=height, at_head=False)

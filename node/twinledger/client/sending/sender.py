@@ -140,7 +140,7 @@ def status_of(
     if transaction.id != status.transaction_id or (
         receipt and receipt.transaction_id != transaction.id
     ):
-        raise LedgerError(Code.ANSWER_UNPROVEN, f"it is about another one than {label}")
+        raise LedgerError(Code.ANSWER_UNPROVEN, f"it is about a transaction other than {label}")
     if status.stage is Stage.EXPIRED:
         raise Expired(label)
     if receipt is None and not (wait is Wait.NONE and status.stage is Stage.PENDING):

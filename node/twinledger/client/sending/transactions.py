@@ -102,7 +102,7 @@ class SignedTransaction:
             LedgerError: TOO_LARGE.
         """
         if len(self.raw) > TRANSACTION_BYTES_MAX:
-            detail = f"{len(self.raw)} of {TRANSACTION_BYTES_MAX} bytes, whatever is agreed"
+            detail = f"{len(self.raw)} of {TRANSACTION_BYTES_MAX} bytes, the protocol's hard limit"
             raise LedgerError(Code.TOO_LARGE, detail)
 
     @contextmanager

@@ -56,7 +56,7 @@ class JoinFile:
             try:
                 keys.verify(signers[line.name], signed_bytes(file.body), line.signature)
             except LedgerError:
-                raise _JSON.refusal(f"the signature of {line.name} does not fit it") from None
+                raise _JSON.refusal(f"the signature of {line.name} does not verify") from None
         return cls(raw, member)
 
 

@@ -62,7 +62,7 @@ def read_member(json: StrictJson, value: Any, where: str) -> Member:
         raise json.refusal(f"{where} has more than {ADMINS_MAX} admins")
     twice = doubled([admin.name for admin in admins])
     if twice is not None:
-        raise json.refusal(f"the admin of {where} {names.excerpt(twice)} stands there twice")
+        raise json.refusal(f"the admin of {where} {names.excerpt(twice)} appears twice")
     name, node = json.name(content["name"], f"{where}.name"), f"{where}.node"
     parsed = _node(json, content["node"], node)
     if not names.is_node_of(parsed.node_id, name):

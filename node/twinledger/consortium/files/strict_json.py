@@ -72,7 +72,7 @@ class StrictJson:
         content = dict(pairs)
         if len(content) != len(pairs):
             key_list = names.excerpt(", ".join(key for key, _ in pairs))
-            raise self.refusal(f"a key stands twice among {key_list}")
+            raise self.refusal(f"a key appears twice among {key_list}")
         return content
 
     def _no_constant(self, constant: str) -> None:

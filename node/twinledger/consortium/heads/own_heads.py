@@ -34,7 +34,7 @@ class OwnHeads:
 
     def head(self, size: int) -> Checkpoint:
         """Returns the head of a size that this node has executed."""
-        invariant(0 < size <= self.size, "only executed heads are asked for")
+        invariant(0 < size <= self.size, "a requested head must have been executed")
         return Checkpoint(self.origin, size, self._roots.get(size) or root(self.history, size))
 
     def differs(self, head: Checkpoint) -> bool:

@@ -66,7 +66,7 @@ def _read_admit(message: operation_pb2.AdmitIdentity, _limits: Limits) -> AdmitI
     if since_us < 0 or until_us < 0 or (until_us and until_us <= since_us):
         raise LedgerError(Code.BAD_VALIDITY, "it would end before it begins")
     if role is Role.ADMIN and (since_us or until_us):
-        raise LedgerError(Code.BAD_VALIDITY, "an admin's has no bounds; revoke it instead")
+        raise LedgerError(Code.BAD_VALIDITY, "an admin's validity cannot be limited; revoke it")
     endorsement = read_endorsement(message)
     return AdmitIdentity(
         identity, message.public_key, role, since_us, until_us, endorsement, message.key_proof

@@ -107,12 +107,12 @@ class Context(NamedTuple):
     def require_any_admin(self) -> None:
         """Raises ACCESS_DENIED unless an author is an admin of some member."""
         if not any(a.role is Role.ADMIN for a in self.authors):
-            raise LedgerError(Code.ACCESS_DENIED, "it takes an admin of a member")
+            raise LedgerError(Code.ACCESS_DENIED, "it requires an admin of a member")
 
     def require_operator(self) -> None:
         """Raises ACCESS_DENIED unless an author is an admin or operator of some member."""
         if not any(a.role in (Role.ADMIN, Role.OPERATOR) for a in self.authors):
-            raise LedgerError(Code.ACCESS_DENIED, "it takes an admin or operator of a member")
+            raise LedgerError(Code.ACCESS_DENIED, "it requires an admin or operator of a member")
 
 
 def optional(message: Any, field: str) -> Any:

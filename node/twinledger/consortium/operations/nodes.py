@@ -238,7 +238,9 @@ def endorse_witness(
 def _learner(joining: Member, member: Member) -> Node:
     """Returns the node of a member's join file, as a learner that does not vote or cosign yet."""
     if joining.name != member.name or not set(joining.admins) <= set(member.admins):
-        raise LedgerError(Code.JOIN_INVALID, f"it is not of {member.name} and its admins now")
+        raise LedgerError(
+            Code.JOIN_INVALID, f"it does not match {member.name} and its current admins"
+        )
     (node,) = joining.nodes
     return replace(node, voter=False)
 

@@ -188,7 +188,7 @@ def _check_consistent(recovery: RecoveryFile, lost: Any) -> None:
             )
     newest = newest_certified(recovery.statements)
     if newest is None or (newest.size, newest.root) != (recovery.fork.size, recovery.fork.root):
-        raise _JSON.refusal("it does not go on from the newest certified head of its survivors")
+        raise _JSON.refusal("it does not continue from the newest certified head of its survivors")
     if lost != _lost_content(recovery.may_be_lost):
         raise _JSON.refusal("may_be_lost is not what follows from the statements")
 

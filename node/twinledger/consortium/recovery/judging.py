@@ -38,7 +38,7 @@ def judge(recovery: RecoveryFile, consortium: Consortium, chain_id: bytes) -> Co
     if signed < needed:
         raise LedgerError(Code.RECOVERY_QUORUM, f"{signed} members signed, {needed} must")
     if signed > needed:
-        raise LedgerError(Code.RECOVERY_SEALED, f"{signed} members signed, exactly {needed} do")
+        raise LedgerError(Code.RECOVERY_SEALED, f"{signed} members signed, exactly {needed} must")
     return after
 
 
@@ -51,7 +51,7 @@ def judge_content(recovery: RecoveryFile, consortium: Consortium, chain_id: byte
     if recovery.chain_id != chain_id:
         raise LedgerError(Code.WRONG_CHAIN, f"the recovery is of {recovery.chain_id.hex()}")
     if recovery.epoch != consortium.epoch + 1:
-        detail = f"it opens epoch {recovery.epoch}, and {consortium.epoch} is the one that ends"
+        detail = f"it opens epoch {recovery.epoch}, but the current epoch is {consortium.epoch}"
         raise LedgerError(Code.RECOVERY_INVALID, detail)
     for each in recovery.statements:
         each.check(consortium.member(each.statement.member))
@@ -79,7 +79,7 @@ def signers(recovery: RecoveryFile, consortium: Consortium) -> frozenset[MemberN
         try:
             keys.verify(public_key, signed_bytes(recovery.id), line.signature)
         except LedgerError:
-            detail = f"the signature of {line.name} does not fit it"
+            detail = f"the signature of {line.name} does not verify"
             raise LedgerError(Code.RECOVERY_INVALID, detail) from None
         members.add(member)
     return frozenset(members)
@@ -118,7 +118,9 @@ def _new_node(join: JoinFile, consortium: Consortium) -> Node:
     joining, (node,) = join.member, join.member.nodes
     member = consortium.member(joining.name)
     if member is None or not set(joining.admins) <= set(member.admins):
-        detail = f"the join file of {joining.name} is not of a member and its admins at the fork"
+        detail = (
+            f"the join file of {joining.name} does not match a member and its admins at the fork"
+        )
         raise LedgerError(Code.RECOVERY_INVALID, detail)
     for _, old in consortium.nodes:
         if old.node_id == node.node_id:
@@ -127,7 +129,7 @@ def _new_node(join: JoinFile, consortium: Consortium) -> Node:
             if key in (old.witness_key, old.log_key):
                 raise LedgerError(Code.KEY_USED, key.hex())
         if {each.der for each in old.certificates} & {each.der for each in node.certificates}:
-            detail = f"the certificate of {node.node_id} is one of {old.node_id}"
+            detail = f"the certificate of {node.node_id} already belongs to {old.node_id}"
             raise LedgerError(Code.RECOVERY_INVALID, detail)
     return node
 

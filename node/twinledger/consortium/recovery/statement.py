@@ -133,7 +133,7 @@ class SignedStatement:
             try:
                 keys.verify(signers[line.name], signed_bytes(self.file.body), line.signature)
             except LedgerError:
-                raise _JSON.refusal(f"the signature of {line.name} does not fit it") from None
+                raise _JSON.refusal(f"the signature of {line.name} does not verify") from None
 
 
 def build_statement(statement: Statement, signers: Mapping[str, MessageSigner]) -> bytes:

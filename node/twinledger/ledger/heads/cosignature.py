@@ -73,7 +73,9 @@ class Cosignature:
             endorsements = decode_chain(line.signature[_SIGNED_SIZE:])
             known_key, kind = _ENDORSED + endorsements[-1].public_key, NAMED
             if endorsements[-1].name != line.name:
-                raise LedgerError(Code.MALFORMED, f"the line of {line.name} endorses another")
+                raise LedgerError(
+                    Code.MALFORMED, f"the line of {line.name} endorses a different witness"
+                )
         if line.key_id != key_id(line.name, kind, known_key):
             raise LedgerError(Code.MALFORMED, f"the line of {line.name} names another key")
         if len(line.signature) < _SIGNED_SIZE:
@@ -115,7 +117,9 @@ def check_cosignature(public_key: bytes, checkpoint: Checkpoint, cosignature: Co
         LedgerError: BAD_SIGNATURE, also for a time that no cosignature may carry.
     """
     if not 0 <= cosignature.timestamp_s <= MAX_TIMESTAMP_S:
-        raise LedgerError(Code.BAD_SIGNATURE, f"{cosignature.name} signed at no possible time")
+        raise LedgerError(
+            Code.BAD_SIGNATURE, f"{cosignature.name} signed with an invalid timestamp"
+        )
     message = cosigned_message(checkpoint, cosignature.timestamp_s)
     verify(public_key, message, cosignature.signature)
 

@@ -104,7 +104,9 @@ def follow_chain(
             witness_key,
             each.signer_key,
         }:
-            raise LedgerError(Code.BAD_SIGNATURE, f"nobody known endorsed the key of {each.name}")
+            raise LedgerError(
+                Code.BAD_SIGNATURE, f"no known signer endorsed the key of {each.name}"
+            )
         each.check(origin)
         if each.previous_key == witness_key:
             witness_key = each.public_key
@@ -189,4 +191,4 @@ def _read(value: CanonicalValue) -> Endorsement:
         ):
             return Endorsement(previous, public, name, signer, signature)
         case _:
-            raise LedgerError(Code.MALFORMED, "an endorsement has a field of no possible value")
+            raise LedgerError(Code.MALFORMED, "an endorsement has a field with an invalid value")

@@ -228,6 +228,6 @@ def _fields(claim: Claim) -> tuple[bytes, bytes, bytes, int, int]:
 def _claim(fields: list[Any], origin: str, witness: str) -> Claim:
     public_key, root_, signature, size, time_s = fields
     if len(root_) != ROOT_SIZE or size < 1:
-        raise LedgerError(Code.MALFORMED, "a head of it has no possible size or root")
+        raise LedgerError(Code.MALFORMED, "one of its heads has an invalid size or root")
     cosignature = Cosignature(witness, time_s, signature)
     return Claim(public_key, SignedHead(Checkpoint(origin, size, root_), cosignature))

@@ -73,7 +73,7 @@ def verify_consistency(
     _check_sizes(first, second, path)
     if first == second:
         if path or first_root != second_root:
-            _refuse("trees of one size are consistent when they are the same")
+            _refuse("trees of equal size need equal roots and an empty path")
         return
     if first & (first - 1) == 0:
         path = (first_root, *path)

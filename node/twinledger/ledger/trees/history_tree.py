@@ -49,7 +49,7 @@ def root(reader: HistoryReader, size: int) -> bytes:
 
 def inclusion_proof(reader: HistoryReader, index: int, size: int) -> tuple[bytes, ...]:
     """Returns the audit path from a leaf to the root of a size (RFC 9162, section 2.1.3.1)."""
-    invariant(0 <= index < size, "a leaf is proven in a tree that holds it")
+    invariant(0 <= index < size, "the leaf to prove must be in the tree")
     path, start, stop = [], 0, size
     while stop - start > 1:
         middle = start + _split(stop - start)
@@ -64,7 +64,7 @@ def inclusion_proof(reader: HistoryReader, index: int, size: int) -> tuple[bytes
 
 def consistency_proof(reader: HistoryReader, first: int, second: int) -> tuple[bytes, ...]:
     """Returns the proof that the tree of the second size extends the first (section 2.1.4.1)."""
-    invariant(0 < first <= second, "a tree extends one that is not empty and not larger")
+    invariant(0 < first <= second, "the older tree must be neither empty nor larger")
     path, start, stop = [], 0, second
     while stop > first:
         middle = start + _split(stop - start)

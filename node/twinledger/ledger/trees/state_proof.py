@@ -72,13 +72,13 @@ def _read_branch(raw: bytes, end: End, depth: int) -> StateProof:
     bits = int.from_bytes(raw[_HEAD.size : start], "big") >> (-depth % 8)
     present = [bits >> (depth - 1 - level) & 1 for level in range(depth)]
     if len(raw) != start + 32 * (sum(present) + 2 * (end is End.OTHER_LEAF)):
-        _refuse("it has not as many hashes as it says")
+        _refuse("it does not have the declared number of hashes")
     hashes = iter([raw[offset : offset + 32] for offset in range(start, len(raw), 32)])
     siblings = tuple([next(hashes) if is_present else EMPTY for is_present in present])
     other = (next(hashes), next(hashes)) if end is End.OTHER_LEAF else None
     proof = StateProof(end, siblings, other)
     if proof.encode() != raw:  # padding bits are set, or an empty subtree has a hash
-        _refuse("its bytes are not those that its content has")
+        _refuse("its encoding is not canonical")
     return proof
 
 
@@ -123,13 +123,13 @@ def _check_other(path: bytes, other: bytes, depth: int) -> None:
     """Checks that another key's leaf lies on this key's branch; only then does it prove absence."""
     differing = int.from_bytes(path, "big") ^ int.from_bytes(other, "big")
     if len(other) != len(path) or differing == 0 or differing.bit_length() > MAX_DEPTH - depth:
-        _refuse("the leaf it shows does not stand in the key's way")
+        _refuse("the leaf it presents is not another key's leaf on this key's branch")
 
 
 def _check_branch(root: bytes, path: bytes, computed: bytes, siblings: tuple[bytes, ...]) -> None:
     depth = len(siblings)
     if depth > MAX_DEPTH or (depth and siblings[-1] == EMPTY):
-        _refuse("its way is longer than the tree's")
+        _refuse("its path is longer than the tree's branch")
     turns = int.from_bytes(path, "big")
     for level in range(depth - 1, -1, -1):
         right = turns >> (MAX_DEPTH - 1 - level) & 1

@@ -115,7 +115,7 @@ def load_page(reader: PageReader, key: PageKey, expected: bytes) -> Page:
     """
     page = reader.tree_page(key)
     if page.hash != expected:
-        raise LedgerError(Code.DATA_DAMAGED, f"{key.description} is another")
+        raise LedgerError(Code.DATA_DAMAGED, f"{key.description} has unexpected content")
     return page
 
 

@@ -153,7 +153,7 @@ class _Audit:
         try:
             begun = chain is not None and _has_records(chain)
             if not begun:
-                self.notes.append("There is no chain: the node will make it of its log.")
+                self.notes.append("There is no chain: the node will rebuild it from its log.")
             return self._replay(genesis, checks, log, chain if begun else None)
         finally:
             for store in (log, chain):
@@ -303,7 +303,9 @@ class _Audit:
         with suppress(LedgerError):  # the comparison reports unreadable records
             for key, _ in chain.scan(receipts_key(0), receipts_key(BEYOND_EVERY_INDEX)):
                 if key != receipts_key(recorded):
-                    problem = f"says {recorded}, but the oldest there are is another"
+                    problem = (
+                        f"says {recorded}, but the oldest stored receipts are at another height"
+                    )
                     self._report(None, "chain", description, problem)
                 break
         return recorded

@@ -41,7 +41,7 @@ def differences(
             yield named(key, value, "is missing")
         else:
             first, end = _range(value, record)
-            yield named(key, value, "is another", first, end)
+            yield named(key, value, "has unexpected content", first, end)
     yield from _surplus(stored.below(_BEYOND_EVERY_KEY), tolerance)
     yield from stored.unreadable()
 

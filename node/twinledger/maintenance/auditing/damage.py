@@ -18,17 +18,17 @@ from twinledger.storage.heads.records import EVIDENCE_PREFIX, NEWEST_KEY, SEEN_P
 from twinledger.storage.snapshots.set_certificates import CERTIFICATES_NAME
 
 ADVICE: Final = {
-    "peers.json": "advice: without it the node learns anew what others have shown",
-    "shut-out": "advice: `node status` tells who is shut out, and names who is no member",
-    "last_exit.json": "advice: it tells how the last run ended, nothing rests on it",
-    "log.marker": "one slot of two: a torn one is what a power cut leaves, the other counts",
-    "head.mark": "one slot of two: the other counts, and the node signs on from there",
+    "peers.json": "advice: without it the node relearns its peers' progress",
+    "shut-out": "advice: `node status` lists the shut-out names and flags non-members",
+    "last_exit.json": "advice: it records how the last run ended; nothing depends on it",
+    "log.marker": "one slot of two: a power cut can tear one, and the other is used",
+    "head.mark": "one slot of two: the other is used, and the node resumes signing from it",
 }
 """Files in which a flipped byte is harmless, each with the reason."""
 LOST_ADVICE: Final = {
-    NEWEST_KEY: "advice: the members certify on, and the others hold it as well",
+    NEWEST_KEY: "advice: the members keep certifying, and the others hold it as well",
     SEEN_PREFIX: "advice: it comes again when that witness signs again",
-    EVIDENCE_PREFIX: "advice: the other members hold it as well, and nothing here tells of it",
+    EVIDENCE_PREFIX: "advice: the other members hold it as well, and nothing here refers to it",
 }
 """Kinds of records in the head book whose loss is harmless, each with the reason."""
 

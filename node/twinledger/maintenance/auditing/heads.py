@@ -170,7 +170,7 @@ class _BookChecker:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, f"height {height}")
         change = self._changes.get(height + 1)
         if change is None or change.leaf != record:
-            raise LedgerError(Code.DATA_DAMAGED, "is another than the chain's")
+            raise LedgerError(Code.DATA_DAMAGED, "differs from the chain's")
 
     def _seen(self, key: bytes, record: bytes) -> None:
         head = decode_seen(record)

@@ -93,7 +93,7 @@ class Authenticator:
         if self.known_height and (self.chain.applied_height or 0) < self.known_height:
             detail = "it still fetches the chain, and does not know who signed the token"
             return LedgerError(Code.HEIGHT_NOT_REACHED, detail)
-        return LedgerError(Code.TOKEN_REFUSED, "nobody known has signed it")
+        return LedgerError(Code.TOKEN_REFUSED, "its signer is unknown")
 
     def _check_time(self, token: ReadToken) -> None:
         try:

@@ -168,9 +168,9 @@ class Intake:
         """
         unread = self._answered_each[sender.caller]
         if unread and unread + count > self._bytes_each:
-            raise _overloaded(f"answers of {unread} bytes to this caller are not taken yet")
+            raise _overloaded(f"answers of {unread} bytes to this caller are still unread")
         if not self._answered.fits(sender.party, count):
-            raise _overloaded(f"answers of {self._answered.used} bytes are not taken yet")
+            raise _overloaded(f"answers of {self._answered.used} bytes are still unread")
 
         def hold(by: int) -> None:
             self._answered.take(sender.party, by)

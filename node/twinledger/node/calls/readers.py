@@ -79,7 +79,7 @@ def check_read(scanned_bytes: int) -> None:
     if _read.scanned_bytes > ANSWER_BYTES_MAX:
         raise ReadEnded(_too_large())
     if time.thread_time() > _read.ends_s:
-        detail = f"it takes more than {_read.seconds:g} s to make"
+        detail = f"it takes more than {_read.seconds:g} s to compute"
         raise ReadEnded(LedgerError(Code.ANSWER_TOO_LARGE, detail))
 
 

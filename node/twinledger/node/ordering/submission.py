@@ -320,5 +320,5 @@ def settled(chain: ChainStore, locations: Sequence[Location]) -> list[Settled]:
 def _parsed(prepared: Prepared) -> Transaction:
     if prepared.error is not None:
         raise prepared.error.with_traceback(None)
-    invariant(prepared.transaction is not None, "a transaction without fault was read")
+    invariant(prepared.transaction is not None, "a transaction without an error must be parsed")
     return cast("Transaction", prepared.transaction)

@@ -120,7 +120,7 @@ class NodeRecords:
             presented = "none" if certificate is None else self.describe_certificate(certificate)
             raise LedgerError(Code.PEER_CERTIFICATE, f"{node_id} shows {presented}")
         if node_id in self.shut_out:
-            raise LedgerError(Code.SHUT_OUT, f"{self.own_id} neither hears nor calls {node_id}")
+            raise LedgerError(Code.SHUT_OUT, f"{self.own_id} exchanges no messages with {node_id}")
 
     def describe_certificate(self, certificate: bytes) -> str:
         """Returns a description of a certificate and its owner, for messages."""

@@ -203,7 +203,7 @@ class LedgerService:
                 await self.feed.certified(height)
         except TimeoutError:
             newest = self.feed.certified_height
-            detail = f"height {height} is not certified yet, the newest that is is {newest}"
+            detail = f"height {height} is not certified yet, the newest certified is {newest}"
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail) from None
 
     @rpc(Audience.IDENTITIES, FIELDS)

@@ -196,7 +196,7 @@ class PeerService:
 
     def _note_excess(self, node: NodeId) -> None:
         if node in self.replica.transport.peers:
-            self.replica.transport.peers[node].note_fault("it wants more than its share")
+            self.replica.transport.peers[node].note_fault("it exceeds its quota")
 
     @rpc(Audience.NODES, FORWARDED)
     async def forward_transactions(
@@ -430,7 +430,9 @@ class PeerService:
                 "a peer message has the wrong sender or recipient",
                 extra={"stream_of": sender, "claimed": message.sender},
             )
-            raise LedgerError(Code.PEER_MISMATCH, f"a stream of {sender} says {message.sender}")
+            raise LedgerError(
+                Code.PEER_MISMATCH, f"a message from {sender} claims to be from {message.sender}"
+            )
         if isinstance(message, Append):
             undecided = self.replica.undecided(message)
             size = sum(entry.size for entry in undecided)

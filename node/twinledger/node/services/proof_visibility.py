@@ -62,7 +62,7 @@ class ProofVisibility:
             return
         of_twin = isinstance(kind, StateLeafKind) and kind.readers is not Readers.NOBODY_ELSE
         if not (of_twin and self.visibility.reads_kind(kind, _twin_in(key, kind.prefix))):
-            raise _denied("a value that is not shown to this identity")
+            raise _denied("a value that is hidden from this identity")
 
     def require_no_neighbour(self, claim: StateClaim | PropertyClaim) -> None:
         """Refuses a proof of absence that discloses another key, unless the caller may read all."""
@@ -70,7 +70,7 @@ class ProofVisibility:
             return
         for raw in _absences(claim):
             if StateProof.decode(raw).end is End.OTHER_LEAF:
-                raise _denied("the proof that it is not there would show something else")
+                raise _denied("the proof of absence would disclose another entry")
 
     def shows_transaction(self, height: int, index: int) -> bool:
         """Returns whether the caller may read all of a transaction of twins, as it was signed.

@@ -303,7 +303,7 @@ def _subject(visibility: Visibility, access: Access, identity: str) -> IdentityR
         return visibility.reader
     may_ask = access.decide(visibility.reader, Permission.ADMINISTER, WHOLE_TWIN).allowed
     if not (visibility.whole or may_ask):
-        raise LedgerError(Code.ACCESS_DENIED, "it is for who administers the twin")
+        raise LedgerError(Code.ACCESS_DENIED, "it is for those who administer the twin")
     record = find_identity(visibility.state, names.identity(identity))
     if record is None:
         raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)

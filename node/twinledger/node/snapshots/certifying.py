@@ -96,7 +96,7 @@ class CertifiedHeads:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, "nothing is certified yet")
         certificate = self._checked(later, self._height)
         if certificate.checkpoint.size <= self._height:
-            detail = f"certified is size {certificate.checkpoint.size}"
+            detail = f"the certified size is {certificate.checkpoint.size}"
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
         return certificate
 

@@ -178,7 +178,7 @@ class SnapshotFetcher:
     def _open(self, offer: SnapshotToInstall, manifest: bytes) -> SnapshotFiles:
         """Creates the snapshot's folder. Runs in a thread, as a manifest may have 32 MiB."""
         if not matches(offer.snapshot, Manifest.decode(manifest)):
-            raise snapshot_invalid("its manifest is not of what was offered")
+            raise snapshot_invalid("its manifest does not match the offer")
         return self.folder.snapshots.incoming(manifest)
 
     async def _install(self, offer: SnapshotToInstall, files: SnapshotFiles) -> None:

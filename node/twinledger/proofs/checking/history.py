@@ -22,7 +22,7 @@ from twinledger.proofs.claims import HistoryClaim
 from twinledger.twins.history import next_head
 from twinledger.twins.records import TwinRecord
 
-_PRUNED = "what the pruned updates said: only how many, when, and by which transactions"
+_PRUNED = "the content of the pruned updates: only their number, times and transactions"
 
 
 def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:

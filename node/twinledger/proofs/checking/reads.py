@@ -157,7 +157,7 @@ def _checked_outcomes(header: BlockHeader, disclosed: BlockOutcomes) -> list[dic
 
 def _check_ascending(keys: Iterable[Any]) -> None:
     if not all(one < other for one, other in pairwise(keys)):
-        raise LedgerError(Code.PROOF_INVALID, "what it shows is not in order, or comes twice")
+        raise LedgerError(Code.PROOF_INVALID, "its entries are out of order or duplicated")
 
 
 def _outcome(receipt: Receipt) -> dict[str, Any]:

@@ -33,7 +33,7 @@ def after_recovery(
     opened = opened_by(proof.recovery, trust.chain_id, verify_head)
     fork, recovery = opened.head, opened.recovery
     if fork is None or recovery is None or trust.consortium.epoch >= recovery.epoch:
-        raise LedgerError(Code.PROOF_RECOVERY, "it opens no epoch after the one before it")
+        raise LedgerError(Code.PROOF_RECOVERY, "it does not open a later epoch")
     if trust.head is not None and trust.head.size > fork.size:
         raise truncated(trust.head.height, recovery)
     check_extends(trust.head, fork, proof.consistency)
@@ -64,7 +64,7 @@ def at_fork(recovery: RecoveryFile, verify_head: HeadVerifier) -> TrustState:
     """
     trust, fork = verify_head(recovery.fork.proof, recovery.chain_id), recovery.fork
     if trust.head is None or (trust.head.size, trust.head.root) != (fork.size, fork.root):
-        raise LedgerError(Code.PROOF_RECOVERY, "it proves another head than it goes on from")
+        raise LedgerError(Code.PROOF_RECOVERY, "its proof is not for the head at its fork")
     return trust
 
 

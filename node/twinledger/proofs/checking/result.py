@@ -86,7 +86,7 @@ class Proven:
             f"{', '.join(by)}, after a quorum was lost for good"
         )
         if lost:
-            sentence += f"; what stood at heights {lost[0]} to {lost[-1]} before may be lost"
+            sentence += f"; the former blocks at heights {lost[0]} to {lost[-1]} may be lost"
         return (sentence,)
 
     @property

@@ -113,7 +113,7 @@ def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:
         key = twin_key(names.twin_id(claim.id))
         verify_absence(header.state_root, key, StateProof.decode(claim.proof))
     statements = (f"{_after(header)} there was no twin {claim.id}.",)
-    later = "that there was none before, or came none later"
+    later = "that no such twin existed earlier or was created later"
     return CheckedClaim(header, statements, (later,), {"twin_id": claim.id})
 
 
@@ -124,7 +124,7 @@ def check_silence(claim: SilenceClaim, head: Checkpoint) -> CheckedClaim:
     if first_header.height >= header.height:
         raise LedgerError(Code.PROOF_SILENCE, "the first block is not before the last")
     if (first.version, first.history_head) != (last.version, last.history_head):
-        raise LedgerError(Code.PROOF_SILENCE, "its version or history head moved on")
+        raise LedgerError(Code.PROOF_SILENCE, "its version or history head changed")
     statements = (
         f"{_after(first_header)} twin {claim.id} was at version {last.version}.",
         f"{_after(header)} it still was: in between it had no update at all.",

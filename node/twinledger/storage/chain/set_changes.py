@@ -73,7 +73,9 @@ def check_certified(
     certificate = check_certificate(raw, witness_set(consortium), origin)
     head, size = certificate.checkpoint, (chain.applied_height or 0) + 1
     if head.size > size:
-        raise LedgerError(Code.HEIGHT_NOT_REACHED, f"it is of size {head.size}, here is {size}")
+        raise LedgerError(
+            Code.HEIGHT_NOT_REACHED, f"its size is {head.size}, the local size {size}"
+        )
     if head.root != root(chain.trees, head.size):
         detail = f"what it certifies at size {head.size} is another history"
         raise LedgerError(Code.CERTIFICATE_INVALID, detail)

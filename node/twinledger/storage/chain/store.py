@@ -260,7 +260,7 @@ class ChainStore(ChainReader):
         self._applied = super().applied_height
         if self._applied is None:
             if self._database.last_key(b"", b"\xff") is not None:
-                raise damaged("The chain does not say which height it is of", REBUILD_CHAIN)
+                raise damaged("The chain does not record its height", REBUILD_CHAIN)
             return
         if self._applied > log.last_index():
             raise damaged(

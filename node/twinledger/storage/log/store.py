@@ -163,8 +163,8 @@ class LogStore:
             LedgerError: DATA_DAMAGED.
             StorageFailure: the read failed.
         """
-        invariant(self._anchor.index < low < high, "entries are asked for that are kept")
-        invariant(high <= self._last.index + 1, "entries are asked for that are durable")
+        invariant(self._anchor.index < low < high, "requested entries must not be compacted")
+        invariant(high <= self._last.index + 1, "requested entries must be durable")
         entries = list[Entry]()
         size = 0
         for key, record in self._database.scan(entry_key(low), entry_key(high)):
@@ -214,7 +214,7 @@ class LogStore:
         """
         if index <= self._anchor.index:
             raise LedgerError(Code.PRUNED, f"the oldest block it keeps is {self.oldest}")
-        invariant(index <= self._last.index, "entries are asked for that are durable")
+        invariant(index <= self._last.index, "requested entries must be durable")
         record = self._database.get(entry_key(index))  # a scan would read the next one, too
         if record is None:
             raise damaged(f"The log has no entry at index {index}")
@@ -264,7 +264,7 @@ class LogStore:
 
         Nothing is deleted or written, so it must be called again after the log is opened.
         """
-        invariant(first - 1 <= snapshot.index, "a snapshot stands in for all that is compacted")
+        invariant(first - 1 <= snapshot.index, "a snapshot must cover all compacted entries")
         if first > self.first_index():
             self._compacted = self._position(Index(first - 1))
         self._snapshot = snapshot
@@ -306,7 +306,9 @@ class LogStore:
             invariant(
                 persist.truncate_from >= self._signed_size, "nothing below a signed head is removed"
             )
-            invariant(self._anchor.index < persist.truncate_from <= end, "what is removed is there")
+            invariant(
+                self._anchor.index < persist.truncate_from <= end, "removed entries must exist"
+            )
             end = persist.truncate_from
         for offset, entry in enumerate(persist.entries):
             invariant(entry.index == end + offset, "entries follow the log without a gap")
@@ -343,7 +345,9 @@ class LogStore:
 
     def _position(self, index: Index) -> Position:
         # Removed entries may still be cached: only the range reveals that they are gone.
-        invariant(self._anchor.index <= index <= self._last.index, "the index is one that is kept")
+        invariant(
+            self._anchor.index <= index <= self._last.index, "the index must be within the log"
+        )
         position = self._recent.get(index)
         if position is not None:
             return position

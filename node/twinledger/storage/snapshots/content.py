@@ -114,7 +114,7 @@ def take_snapshot(
         StorageFailure: the disk failed or is full.
     """
     height = position.index
-    invariant(chain.applied_height == height, "a snapshot is of the height it says")
+    invariant(chain.applied_height == height, "a snapshot must match its declared height")
     manifest = Manifest(
         chain_id=chain_id,
         height=height,

@@ -33,7 +33,9 @@ def register(twin_kinds: Iterable[Kind], consortium_kinds: Iterable[Kind]) -> di
         for kind in group:
             descriptor = kind.message.DESCRIPTOR
             name = descriptor.name
-            invariant(descriptor in unclaimed, f"{name} is no choice of Operation, or stands twice")
+            invariant(
+                descriptor in unclaimed, f"{name} is not a case of Operation, or appears twice"
+            )
             invariant(kind.work > 0, f"{name} costs no work")
             if of_twins:
                 invariant(isinstance(kind, TwinOperationKind), f"{name} has no rule of disclosure")

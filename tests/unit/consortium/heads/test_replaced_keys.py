@@ -200,7 +200,7 @@ def test_an_endorsement_by_another_member_s_admin_is_refused():
     made = endorsed(key_of(3), key_of(103), name_of(103), admin_of(0))
     signatures = [signed(number, HEAD).cosignature for number in (0, 1, 103)]
     signatures[2] = replace(signatures[2], endorsements=tuple(made.values()))
-    with refused(Code.CERTIFICATE_INVALID, "nobody known"):
+    with refused(Code.CERTIFICATE_INVALID, "no known signer"):
         checked(certify(known, HEAD, signatures).raw, known, ORIGIN)
 
 

@@ -120,7 +120,7 @@ def test_a_statement_is_signed_by_its_node_or_by_its_members_admin():
         signed.check(None)
     body = signed.file.body.replace(b'"committed_height": 118', b'"committed_height": 110')
     raw = replace(signed.file, body=body).encode()
-    with refused(Code.STATEMENT_INVALID, "does not fit"):
+    with refused(Code.STATEMENT_INVALID, "does not verify"):
         SignedStatement.parse(raw).check(members.member(signed.statement.member))
     with refused(Code.STATEMENT_INVALID, "nobody has signed"):
         SignedStatement.parse(signed.file.body)

@@ -197,7 +197,7 @@ def test_only_an_admin_of_a_member_without_a_node_gives_it_one():
     with refused(Code.MEMBER_NOT_FOUND, "stranger"):
         world.act("a", brought("stranger", port=3500))
     world.act("d", RotateKey(IdentityName("d/admin"), signer("d/later").key.public_key))
-    with refused(Code.JOIN_INVALID, "not of d"):
+    with refused(Code.JOIN_INVALID, "does not match d and"):
         world.act("d", brought("d"))
     assert world.consortium.members[3].nodes == ()
 

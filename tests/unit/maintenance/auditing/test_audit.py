@@ -182,7 +182,7 @@ def test_a_chain_that_was_taken_away_is_no_damage(folder: Path) -> None:
     (folder / "chain").rename(folder.parent / "away")
     report = audit_folder(folder)
     assert report.sound
-    assert "make it of its log" in report.notes[0]
+    assert "rebuild it from its log" in report.notes[0]
 
 
 @pytest.mark.parametrize("fraction", [0.1, 0.3, 0.5, 0.7, 0.9])

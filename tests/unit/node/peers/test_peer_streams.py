@@ -178,7 +178,7 @@ def test_the_streams_of_a_member_that_is_shut_out_are_cut_off_and_none_is_accept
         peers = service(replica, Memory(), records)
         stream = await Stream(peers, HELLO, b"old").greeted()
         asyncio.get_running_loop().call_soon(records.shut, frozenset({"peer"}))
-        with refused(Code.SHUT_OUT, "me neither hears nor calls peer-1"):
+        with refused(Code.SHUT_OUT, "me exchanges no messages with peer-1"):
             await stream.end_when_closed()
         assert replica.gone == [PEER]
         with refused(Code.SHUT_OUT):
@@ -245,7 +245,7 @@ async def test_a_peer_that_greets_again_and_again_waits_and_is_named() -> None:
         await (await Stream(peers, HELLO).greeted()).end()
         assert len(replica.gone) < 100
     (warning,) = replica.transport.peers[PEER].warnings
-    assert "more than its share" in warning
+    assert "exceeds its quota" in warning
 
 
 @looped

@@ -255,7 +255,7 @@ def ends(ledger: Ledger, questions: Sequence[Question]) -> list[End | None]:
         (proof,) = [each.proof for each in getattr(claim, "values", [claim])]
         end = StateProof.decode(proof).end
         if end is End.OTHER_LEAF:
-            with refused(Code.ACCESS_DENIED, "something else"):
+            with refused(Code.ACCESS_DENIED, "another entry"):
                 ledger.ask(DEVICE, question)
             results.append(None)
         else:
@@ -276,7 +276,7 @@ def test_an_absence_is_proven_to_a_device_only_where_no_neighbour_is_disclosed(l
 
 def test_one_neighbour_among_many_values_is_refused(ledger: Ledger):
     names = [f"identity/maker/none-{number}".encode() for number in range(40)]
-    with refused(Code.ACCESS_DENIED, "something else"):
+    with refused(Code.ACCESS_DENIED, "another entry"):
         ledger.ask(DEVICE, ask.state([b"consortium", *names]))
 
 

@@ -135,7 +135,7 @@ def removed(key: bytes) -> Edit:
         (removed(header_key(58)), "header at height 58 is missing"),
         (put(header_key(59), b"short"), "header at height 59 is not readable"),
         (put(header_key(58), bytes(185)), "does not follow its parent"),
-        (removed(APPLIED_KEY), "does not say which height"),
+        (removed(APPLIED_KEY), "does not record its height"),
         (put(APPLIED_KEY, b"short"), "not readable"),
         (put(APPLIED_KEY, (60).to_bytes(8, "big")), "height 60 was executed"),
     ],

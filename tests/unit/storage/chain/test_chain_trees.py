@@ -297,7 +297,7 @@ def below(database: plyvel.DB) -> bytes:
     ("edit", "message"),
     [
         (lambda database: database.delete(below(database)), "is missing"),
-        (lambda database: database.put(below(database), EMPTY_PAGE.encode()), "is another"),
+        (lambda database: database.put(below(database), EMPTY_PAGE.encode()), "unexpected content"),
         (put(STATE_PREFIX + b"twin/7", b"forged"), "height 5 does not match its root"),
         (removed(STATE_PREFIX + b"twin/7"), "height 5 does not match its root"),
     ],

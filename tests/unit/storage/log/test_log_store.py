@@ -83,7 +83,7 @@ def test_a_tail_can_be_removed_without_a_replacement(log: LogStore, tmp_path: Pa
     append(log, 6)
     log.write(persist(truncate_from=3))
     assert log.last_index() == 2
-    with pytest.raises(LedgerError, match="one that is kept"):
+    with pytest.raises(LedgerError, match="within the log"):
         log.term(Index(3))
     log = reopened(log, tmp_path)
     assert log.last_index() == 2

@@ -22,8 +22,8 @@ UNDISCLOSED = OperationKind(
 
 INSTEAD_OF_RETIRE: dict[str, list[Kind]] = {
     "no kind is defined for retire_twin": [],
-    "RetireTwin is no choice of Operation, or stands twice": [RETIRE, RETIRE],
-    "PropertyChange is no choice": [RETIRE, replace(RETIRE, message=operation_pb2.PropertyChange)],
+    "RetireTwin is not a case of Operation, or appears twice": [RETIRE, RETIRE],
+    "PropertyChange is not a case": [RETIRE, replace(RETIRE, message=operation_pb2.PropertyChange)],
     "RetireTwin costs no work": [replace(RETIRE, work=0)],
     "RetireTwin has no rule of disclosure": [UNDISCLOSED],
     "RotateKey lacks observed_at_us": [replace(RETIRE, message=operation_pb2.RotateKey)],
