@@ -59,7 +59,7 @@ async def refused_everywhere(layout: Layout, victim: NodeEntry) -> None:
     while True:
         statuses = {view.entry.name: view.status for view in await view_nodes(layout)}
         warned = [
-            status and any("lost what it acknowledged" in warning for warning in status.warnings)
+            status and any("lost data it had confirmed" in warning for warning in status.warnings)
             for status in statuses.values()
         ]
         own = statuses[victim.name]

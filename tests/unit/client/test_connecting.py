@@ -135,7 +135,7 @@ async def test_an_error_without_detail_is_just_its_sentence(node: FakeNode) -> N
         node.read_steps.append(Refusal("BLOCK_NOT_FOUND", detail=""))
         with pytest.raises(LedgerError) as raised:
             await ledger.block(9)
-    assert raised.value.message == "This node does not hold the block."
+    assert raised.value.message == "This node does not have that block."
 
 
 @looped

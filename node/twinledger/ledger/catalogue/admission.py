@@ -5,20 +5,21 @@ from twinledger.ledger.catalogue.entry import DOWN, FULL, RANGE, Entry
 
 ADMISSION: dict[Code, Entry] = {
     Code.POOL_FULL: Entry(
-        "This node holds as many pending transactions as it can",
-        "Send it again after the delay; submitting again is always safe.",
+        "This node has too many transactions waiting to take another",
+        "Wait a moment and send it again; the same transaction never takes effect twice.",
         FULL,
         waiting_helps=True,
     ),
     Code.DISK_LOW: Entry(
-        "This node is nearly out of disk and only answers reads",
+        "This node is nearly out of disk space and only answers reads",
         "Send it to another node; the operator should make room on the disk.",
         DOWN,
         waiting_helps=True,
     ),
     Code.NO_LEADER: Entry(
-        "The nodes have no leader at the moment",
-        "Try again after the delay; if it lasts, ask the operators how many nodes are up.",
+        "No node is leading at the moment, and one must lead to put changes in order",
+        "Try again in a moment. The nodes elect a leader when more than half of them are up; if"
+        " this lasts, ask their operators.",
         DOWN,
         waiting_helps=True,
     ),
@@ -35,21 +36,22 @@ ADMISSION: dict[Code, Entry] = {
         waiting_helps=True,
     ),
     Code.OUTCOME_UNKNOWN: Entry(
-        "The outcome of the transaction is not known",
-        "Ask `twinledger tx status ID` (GetTransaction), or submit the same bytes again: they "
-        "never take effect twice. A new transaction would. A receipt or EXPIRED settles it.",
+        "It is not known yet whether the transaction took effect",
+        "Ask `twinledger tx status ID` (GetTransaction) until it shows a result or EXPIRED, or"
+        " send the very same signed transaction again: it never takes effect twice. If you sign a"
+        " new one, both may take effect.",
         "DEADLINE_EXCEEDED",
         waiting_helps=True,
     ),
     Code.OVERLOADED: Entry(
         "This node is overloaded",
-        "Try again after the delay, or ask another node.",
+        "Try again in a moment, or ask another node.",
         FULL,
         waiting_helps=True,
     ),
     Code.REQUEST_TIMEOUT: Entry(
-        "The call's request message did not arrive in time",
-        "Send it again, together with the call; over a slow line, send less at once.",
+        "The connection was made, but the request did not arrive in time",
+        "Send it again, right after connecting; over a slow line, send less at once.",
         "DEADLINE_EXCEEDED",
         waiting_helps=True,
     ),

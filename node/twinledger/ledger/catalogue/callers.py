@@ -5,31 +5,34 @@ from twinledger.ledger.catalogue.entry import DOWN, FULL, UNKNOWN_CALLER, Entry
 
 CALLERS: dict[Code, Entry] = {
     Code.TOKEN_MISSING: Entry(
-        "The call carries no token that identifies the caller",
-        "Call with a key: --as or a profile on the command line, identity= in the SDK, a read"
-        " token from bare stubs.",
+        "The request does not say who is asking, because no key signed it",
+        "Name your key: --as or a profile on the command line, identity= in the Python SDK. Other"
+        " gRPC clients send a signed read token.",
         UNKNOWN_CALLER,
     ),
     Code.TOKEN_REFUSED: Entry(
-        "The call's token is not one that this node accepts",
-        "Make a new one for this chain, node and method, with a key that the ledger has now.",
+        "The node does not accept the signature (token) that says who is asking",
+        "Use a key that an admin of your member has registered, and this ledger's profile. A"
+        " program that makes its own tokens needs one for each ledger, node and method.",
         UNKNOWN_CALLER,
     ),
     Code.TOKEN_EXPIRED: Entry(
-        "The call's token is expired or not valid yet",
+        "The request is dated too early or too late, so a clock is probably wrong",
         "Set the clock that is wrong: this machine's when several nodes say so"
-        " (docs/operations/time.md). Tokens of your own must be new, and live a minute at most.",
+        " (docs/operations/time.md). If your program makes its own tokens, they must be new, and"
+        " live a minute at most.",
         UNKNOWN_CALLER,
     ),
     Code.TIME_UNCERTAIN: Entry(
-        "This node is still comparing its clock with the others', and cannot accept the token yet",
+        "This node is still comparing its clock with the others', and cannot check the request's"
+        " date yet",
         "Try again in some seconds, or ask another node.",
         DOWN,
         waiting_helps=True,
     ),
     Code.RATE_LIMITED: Entry(
-        "This identity calls more often than the consortium allows",
-        "Try again after the delay; send many transactions by a stream at a steady rate.",
+        "This identity sends more requests than the consortium allows",
+        "Try again in a moment; send many transactions as one stream, at a steady rate.",
         FULL,
         waiting_helps=True,
     ),

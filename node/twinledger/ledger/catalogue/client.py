@@ -5,29 +5,31 @@ from twinledger.ledger.catalogue.entry import DOWN, MISSING, STATE, UNKNOWN_CALL
 
 CLIENT: dict[Code, Entry] = {
     Code.CONNECTION_LOST: Entry(
-        "The connection to the node was lost",
-        "Try again, or name another node; submitting again is always safe.",
+        "The node could not be reached, or the connection broke",
+        "Check that the node runs and that its address is right, or name another node. Sending"
+        " the same signed transaction again is always safe.",
         DOWN,
         waiting_helps=True,
     ),
     Code.TLS_REQUIRED: Entry(
-        "The node speaks TLS, and this side does not",
+        "The node takes only encrypted connections (TLS), and this one is not",
         "Name a profile with the node's certificate instead of an address alone.",
         UNKNOWN_CALLER,
     ),
     Code.TLS_MISSING: Entry(
-        "The node does not speak TLS",
+        "The node does not encrypt connections (TLS), and this side expects it to",
         "Check the address; a devnet made with --insecure has a profile that says so.",
         UNKNOWN_CALLER,
     ),
     Code.CERTIFICATE_MISMATCH: Entry(
-        "The node presents another certificate than the one that is trusted",
+        "The node's TLS certificate is not the expected one, so it may be another machine",
         "Check the address; if the node has a new certificate, get a fresh profile.",
         UNKNOWN_CALLER,
     ),
     Code.CERTIFICATE_REFUSED: Entry(
-        "The node disconnects because of this node's certificate",
-        "Record the certificate on the ledger, or wait until that node has executed its record.",
+        "The other node does not accept this node's TLS certificate",
+        "Record the certificate on the ledger; if that is done, wait until the other node has"
+        " caught up.",
         UNKNOWN_CALLER,
     ),
     Code.MISSING_EXTRA: Entry(
@@ -42,7 +44,8 @@ CLIENT: dict[Code, Entry] = {
     ),
     Code.NOT_DRAINED: Entry(
         "The node is not safe to stop yet",
-        "It goes on draining: ask again, or take it back with `node drain --undo`.",
+        "It is still finishing its work: ask again, or put it back into service with `node drain"
+        " --undo`.",
         STATE,
     ),
 }

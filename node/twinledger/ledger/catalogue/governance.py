@@ -10,14 +10,14 @@ GOVERNANCE: dict[Code, Entry] = {
         DENIED,
     ),
     Code.BAD_PROPOSAL: Entry(
-        "The proposal or the vote is not well-formed",
+        "The proposal or the vote is not valid",
         "Keep each number within the range that is named; a program builds the message as"
         " proto/twinledger/v1/governance.proto says.",
         INVALID,
     ),
     Code.NO_CHANGE: Entry(
         "Nothing would change",
-        "Compare with `twinledger consortium show`: it is so already.",
+        "It is so already; compare with `twinledger consortium show`.",
         STATE,
     ),
     Code.GROUND_MOVED: Entry(
@@ -26,15 +26,18 @@ GOVERNANCE: dict[Code, Entry] = {
         STATE,
     ),
     Code.QUORUM_IMPOSSIBLE: Entry(
-        "The change would leave too few nodes for a quorum",
-        "Bring back the nodes that it names, if any. Else keep more members, remove them one after "
-        "the other, lower a certificate_quorum that was raised, or let a member whose witness key "
-        "is disqualified register another one.",
+        "The change would leave too few nodes to keep the ledger going",
+        "Bring back the nodes that it names, if any. Else keep more members, remove them one"
+        " after the other, lower certificate_quorum (how many members must sign the ledger) if it"
+        " was raised, or let a member whose node's signing key is disqualified register another"
+        " one.",
         STATE,
     ),
     Code.PROTOCOL_NOT_LATER: Entry(
-        "The protocol version is not later, its height has passed, or another change is pending",
-        "Propose a greater version with a height that leaves time for the vote.",
+        "The protocol version is not newer, its starting block has passed, or another upgrade is"
+        " pending",
+        "Propose a higher version, starting at a block far enough ahead to leave time for the"
+        " vote.",
         STATE,
     ),
     Code.PROPOSAL_NOT_FOUND: Entry(
@@ -49,11 +52,11 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.PROPOSAL_EXPIRED: Entry(
         "The time to vote on the proposal is over",
-        "Propose it again, and vote within proposal_lifetime_us.",
+        "Propose it again, and vote within the time that the rule proposal_lifetime_us allows.",
         STATE,
     ),
     Code.PLAN_CHANGED: Entry(
-        "The vote is meant for another plan than the one that this proposal has",
+        "The vote is for a different change than this proposal makes",
         "Read the proposal with `twinledger consortium proposals` and vote on what it says.",
         STATE,
     ),
@@ -73,7 +76,8 @@ GOVERNANCE: dict[Code, Entry] = {
         EXISTS,
     ),
     Code.JOIN_INVALID: Entry(
-        "The join file is not one that its member made: it is damaged or was altered",
+        "The join file, in which a company introduces its node and admin, is damaged or was"
+        " altered",
         "Get the file again from the member. `twinledger consortium join init` makes it; with "
         "--identity where the member is in the consortium already.",
         INVALID,
@@ -84,7 +88,7 @@ GOVERNANCE: dict[Code, Entry] = {
         MISSING,
     ),
     Code.SEAT_TAKEN: Entry(
-        "The member has a node, and no member has two",
+        "The member already has a node, and each member runs only one",
         "Replace it: `twinledger consortium replace-node NODE JOIN_FILE`.",
         EXISTS,
     ),
@@ -99,8 +103,9 @@ GOVERNANCE: dict[Code, Entry] = {
         EXISTS,
     ),
     Code.BAD_NODE: Entry(
-        "The node's record would not be valid",
-        "Give addresses as host:port, an id as docs/formats says, and a SHA-256 of 32 bytes.",
+        "The node's id, addresses or certificate would not be valid",
+        "Give addresses as host:port, an id as docs/formats says, and a certificate's SHA-256"
+        " fingerprint in full (32 bytes).",
         INVALID,
     ),
     Code.KEY_USED: Entry(
@@ -109,18 +114,20 @@ GOVERNANCE: dict[Code, Entry] = {
         EXISTS,
     ),
     Code.BAD_ENDORSEMENT: Entry(
-        "No admin of the member endorsed the new key, which is a witness's or an admin's",
-        "Use the command that endorses it: `twinledger identity add` or `identity rotate` for an "
-        "admin, `node rotate-key --witness` or `consortium replace-node` for a witness.",
+        "A new key for an admin or a node must be approved by an admin of the member, and this"
+        " one is not",
+        "Use the command that adds the approval: `twinledger identity add` or `identity rotate`"
+        " for an admin, `node rotate-key --witness` or `consortium replace-node` for the key with"
+        " which a node signs the ledger.",
         INVALID,
     ),
     Code.BAD_CERTIFICATE: Entry(
-        "The certificate is not one that a node can present",
+        "A node cannot use this TLS certificate",
         "Use the one that `twinledger consortium join init` makes: self-signed, ECDSA P-256.",
         INVALID,
     ),
     Code.LAST_CERTIFICATE: Entry(
-        "The node's record would have no certificate, or more than two",
+        "The node would have no TLS certificate, or more than two",
         "Add the new one, let the node change to it, then remove the old one.",
         STATE,
     ),
@@ -131,19 +138,19 @@ GOVERNANCE: dict[Code, Entry] = {
         STATE,
     ),
     Code.EVIDENCE_INVALID: Entry(
-        "The evidence does not prove that a witness signed two histories",
+        "The evidence does not prove that a node signed two contradicting versions of the ledger",
         "Do not accuse anybody on the basis of this evidence.",
         INVALID,
     ),
     Code.WITNESS_UNKNOWN: Entry(
-        "No member's witness has this key now",
-        "A key that its member replaced is never used again. See whether `twinledger consortium "
-        "evidence list` has something against its successor.",
+        "No member's node signs the ledger with this key now",
+        "A key that its member replaced is never used again. See whether `twinledger consortium"
+        " evidence list` has something against the key that replaced it.",
         STATE,
     ),
     Code.WITNESS_DISQUALIFIED: Entry(
-        "The witness key is disqualified already",
-        "Nothing is left to do; its member may register another witness key.",
+        "This key is already barred from signing the ledger",
+        "Nothing is left to do; its member may register another signing key for its node.",
         EXISTS,
     ),
 }

@@ -11,7 +11,7 @@ IDENTITIES: dict[Code, Entry] = {
     ),
     Code.IDENTITY_NOT_FOUND: Entry(
         "There is no such identity",
-        "Check the name: member/name.",
+        "Check the name. It has the form member/name, such as utility/admin.",
         MISSING,
     ),
     Code.MEMBER_NOT_FOUND: Entry(
@@ -21,12 +21,13 @@ IDENTITIES: dict[Code, Entry] = {
     ),
     Code.BAD_IDENTITY: Entry(
         "The identity's name is not allowed",
-        "Use member/name, each 1 to 64 of A-Z a-z 0-9 . _ - .",
+        "Use member/name, each of 1 to 64 characters: letters A-Z and a-z, digits, '.', '_' and"
+        " '-'.",
         INVALID,
     ),
     Code.BAD_KEY: Entry(
-        "The public key is not an Ed25519 public key",
-        "Give the 32 bytes that `twinledger keygen` shows.",
+        "This is not a valid public key (Ed25519)",
+        "Give the public key exactly as `twinledger keygen` shows it.",
         INVALID,
     ),
     Code.BAD_ROLE: Entry(
@@ -46,12 +47,13 @@ IDENTITIES: dict[Code, Entry] = {
     ),
     Code.BAD_VALIDITY: Entry(
         "The identity's period of validity is not allowed",
-        "Give a beginning before the end, and none to an admin.",
+        "Give a beginning that lies before the end. An admin can have neither.",
         INVALID,
     ),
     Code.IDENTITY_NOT_VALID: Entry(
         "The identity may not sign now: its validity has not begun or is over",
-        "Ask an admin of the member for an identity that is valid; check the block time.",
+        "Ask an admin of the member for an identity that is valid now. The ledger's time counts,"
+        " not your machine's.",
         UNKNOWN_CALLER,
     ),
 }

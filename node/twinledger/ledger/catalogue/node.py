@@ -16,38 +16,40 @@ from twinledger.ledger.catalogue.entry import (
 
 NODE: dict[Code, Entry] = {
     Code.PEER_UNKNOWN: Entry(
-        "The caller is no node of this consortium",
-        "Check the node's id and that its consortium file is this chain's.",
+        "The node that called is not one of this consortium's",
+        "Check that node's id, and that it was set up with this ledger's files.",
         DENIED,
     ),
     Code.PEER_MISMATCH: Entry(
-        "The peer is not who it says it is, or belongs to another chain",
+        "The other node is not the one it claims to be, or belongs to another ledger",
         "Check the addresses and the genesis files of both nodes.",
         DENIED,
     ),
     Code.PEER_REGRESSED: Entry(
-        "The peer has lost what it acknowledged: its disk was wiped or rolled back",
-        "Do not let it vote: stop it, and have its member join with a new node id.",
+        "The other node has lost data it had confirmed: its disk was wiped or rolled back",
+        "It must not take part any more: stop it, and have its member join with a new node id.",
         DENIED,
     ),
     Code.PEER_CERTIFICATE: Entry(
-        "The peer does not present a certificate of the node that it claims to be",
-        "Compare the node's certificate with its record; `node rotate-key` records a new one.",
+        "The other node's TLS certificate is not that of the node it claims to be",
+        "Compare the node's certificate with the one on the ledger; `node rotate-key` records a"
+        " new one.",
         UNKNOWN_CALLER,
     ),
     Code.SHUT_OUT: Entry(
-        "The operator of that node has shut this member out",
+        "The operator of that node has blocked all messages from this member",
         "Ask its member why. Only its operator can undo it: `node shut-out --undo`.",
         DENIED,
     ),
     Code.NOT_LEADING: Entry(
-        "This node does not lead",
+        "This node is not the leader, the one that puts changes in order",
         "Ask the node that leads; `node status` names it.",
         STATE,
     ),
     Code.TRANSFER_FAILED: Entry(
         "Leadership was not handed over",
-        "The leader is unchanged. Check that the other node is up, votes and keeps up; retry.",
+        "The leader is unchanged. Check that the other node is up, has finished joining and keeps"
+        " up; then try again.",
         STATE,
         waiting_helps=True,
     ),
@@ -57,9 +59,10 @@ NODE: dict[Code, Entry] = {
         LOST,
     ),
     Code.DIVERGED: Entry(
-        "This node's ledger is not the one that the members certified",
-        "Keep the folder for inspection. The node signed what it computed, so its witness key "
-        "cannot go on: its member replaces the node, with new keys (docs/operations/replace.md).",
+        "This node's copy of the ledger differs from the one that the members signed",
+        "Keep the folder for inspection. The node has signed its own copy, so its signing key"
+        " must not be used again: its member replaces the node, with new keys"
+        " (docs/operations/replace.md).",
         LOST,
     ),
     Code.DATA_IN_USE: Entry(
@@ -90,7 +93,8 @@ NODE: dict[Code, Entry] = {
         STATE,
     ),
     Code.SNAPSHOT_INVALID: Entry(
-        "The snapshot is damaged or does not match its own description",
+        "The snapshot (a saved copy of the ledger's data) is damaged or does not match its"
+        " description",
         "Nothing of it was installed. Take it from another node or another backup.",
         LOST,
     ),
@@ -100,7 +104,7 @@ NODE: dict[Code, Entry] = {
         LOST,
     ),
     Code.SNAPSHOT_GONE: Entry(
-        "This node no longer has that snapshot",
+        "This node no longer has that snapshot (a saved copy of the ledger's data)",
         "Ask it for its newest one; a node that catches up does so by itself.",
         MISSING,
     ),
@@ -115,13 +119,13 @@ NODE: dict[Code, Entry] = {
         INVALID,
     ),
     Code.GENESIS_INVALID: Entry(
-        "The genesis file is not valid",
+        "The genesis file, which founds the ledger, is not valid",
         "Get the file again from another member; it must not differ by a byte.",
         INVALID,
     ),
     Code.GENESIS_MISMATCH: Entry(
-        "The data belongs to another chain than the genesis file",
-        "Use the genesis file of this data, or an empty data folder.",
+        "The data belongs to another ledger than the genesis file",
+        "Use the genesis file that this data was made with, or an empty data folder.",
         STATE,
     ),
     Code.GENESIS_DOUBLED: Entry(
@@ -145,7 +149,7 @@ NODE: dict[Code, Entry] = {
         EXISTS,
     ),
     Code.GENESIS_UNKNOWN_SIGNER: Entry(
-        "The genesis file is signed by somebody who is no admin in it",
+        "The genesis file is signed by somebody whom it does not name as an admin",
         "Sign with the key of an admin whom the file names; remove the other line.",
         INVALID,
     ),
@@ -155,18 +159,19 @@ NODE: dict[Code, Entry] = {
         STATE,
     ),
     Code.KEY_EXPOSED: Entry(
-        "Others than its owner can read a key file",
+        "The key file can be read by other users of this machine",
         "Run chmod 600 on it; when others may have read it, use a new key.",
         STATE,
     ),
     Code.KEY_LOCKED: Entry(
-        "The key file is sealed with a passphrase, and the right one was not given",
-        "Set TWINLEDGER_PASSPHRASE or TWINLEDGER_PASSPHRASE_FILE, or run it at a terminal.",
+        "The key file is protected by a passphrase, and the right one was not given",
+        "Set TWINLEDGER_PASSPHRASE or TWINLEDGER_PASSPHRASE_FILE, or run the command in a"
+        " terminal to be asked for it.",
         STATE,
     ),
     Code.KEY_MISMATCH: Entry(
-        "The node's keys are not those of its record",
-        "Restore the keys that its record names; if lost: node rotate-key --witness --log.",
+        "The node's keys are not the ones that the ledger has for it",
+        "Restore the keys that the ledger has for it; if lost: node rotate-key --witness --log.",
         STATE,
     ),
     Code.ADDRESS_IN_USE: Entry(
@@ -175,8 +180,8 @@ NODE: dict[Code, Entry] = {
         STATE,
     ),
     Code.INTERNAL: Entry(
-        "Something happened that must never happen",
-        "Keep the node's log and data and report it: this is a fault of the program.",
+        "twinledger ran into an unexpected error",
+        "Please report it as a fault of the program, and keep the node's log and data.",
         INTERNAL,
     ),
 }

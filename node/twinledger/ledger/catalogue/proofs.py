@@ -5,29 +5,29 @@ from twinledger.ledger.catalogue.entry import INVALID, MISSING, STATE, Entry
 
 PROOFS: dict[Code, Entry] = {
     Code.PROOF_INVALID: Entry(
-        "The proof does not prove this",
-        "Trust nothing that it claims; ask another node for a proof under a head you trust.",
+        "The proof does not prove what it claims",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.CERTIFICATE_INVALID: Entry(
-        "The certificate does not certify this head",
-        "Trust nothing that rests on it; ask another node for a certificate.",
+        "The members' signatures on this state of the ledger are not valid",
+        "Do not rely on anything that rests on them; ask another node.",
         INVALID,
     ),
     Code.QUORUM_MISSING: Entry(
-        "Fewer witnesses signed this head than the consortium demands",
+        "Too few members have signed this state of the ledger",
         "Wait until more members' nodes have signed it, then ask again.",
         STATE,
         waiting_helps=True,
     ),
     Code.PROOF_MALFORMED: Entry(
-        "The file is no proof bundle",
+        "The file is not a twinledger proof",
         "Check that it is the whole file and the right one; ask for the proof again.",
         INVALID,
     ),
     Code.PROOF_SURPLUS: Entry(
-        "Bytes follow the proof bundle",
-        "Ask for the proof again; what follows was added by somebody.",
+        "The file has extra bytes after the proof",
+        "Ask for the proof again; somebody added something to the file.",
         INVALID,
     ),
     Code.PROOF_NOT_ANCHORED: Entry(
@@ -36,96 +36,103 @@ PROOFS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.PROOF_WRONG_CHAIN: Entry(
-        "The proof is of another chain",
-        "Check the chain id; ask a node of that chain.",
+        "The proof comes from another ledger than the one you named",
+        "Check the chain id, which identifies the ledger; if it is right, ask a node of that"
+        " ledger for the proof.",
         INVALID,
     ),
     Code.PROOF_MEMBERS: Entry(
-        "The proof does not establish how the set of witnesses changed",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "The proof does not show that those who signed it were entitled to sign for the members",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_RECOVERY: Entry(
-        "The proof does not show that a quorum of the members opened the new epoch",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "The ledger was restarted by a recovery, and the proof does not show that enough members"
+        " agreed to it",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_TRUNCATED: Entry(
-        "What was certified here was cut off by a recovery",
-        "Keep the proof and the recovery file: together they prove it against whoever signed that."
-        " A client's own is FILE.head beside its profile; without it the client begins anew, in the"
-        " new epoch (docs/sdk.md). Submit again what is missing.",
+        "The members had signed this, but a later recovery restarted the ledger from an earlier"
+        " point",
+        "Keep the proof and the recovery file: together they are evidence against those who"
+        " signed the recovery. A client keeps its own proof in FILE.head beside its profile;"
+        " without that file it accepts the restarted ledger (docs/sdk.md). Submit again what is"
+        " missing.",
         STATE,
     ),
     Code.PROOF_CONSISTENCY: Entry(
-        "The proof does not show that its heads are of one growing history",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "The proof does not show that the newer state of the ledger continues the older one"
+        " unchanged",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_INCLUSION: Entry(
-        "The proof does not show that the certified history holds the block",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "The proof does not show that the block is part of the ledger that the members signed",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_STATE: Entry(
-        "The proof does not show that the block left this in the agreed state",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "The proof does not show that the ledger held this at that block",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_PROPERTY: Entry(
         "The proof does not show that the twin has these properties",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_HISTORY: Entry(
         "The proof does not show that these are all updates of the twin",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_SILENCE: Entry(
         "The proof does not show that the twin was not updated in between",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_TRANSACTION: Entry(
         "The proof does not show the outcome of the transaction",
-        "Trust nothing that it claims; ask another node for this proof.",
+        "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
     Code.PROOF_TOO_LARGE: Entry(
-        "The proof would be larger than a bundle may be",
+        "The proof would be larger than a proof file may be",
         "Ask for less: one property, or the twin without its history.",
         STATE,
     ),
     Code.NOT_CERTIFIED: Entry(
-        "This node has no certified head that it can prove anything under yet",
-        "Wait until a quorum of the members' nodes is up and has signed one, or ask another node.",
+        "This node cannot prove anything yet, because it lacks the members' signatures on the"
+        " ledger",
+        "Wait until enough members' nodes are up and have signed, or ask another node.",
         STATE,
         waiting_helps=True,
     ),
     Code.NOT_AGREED: Entry(
-        "Uncertified data is trusted only when several members' nodes report the same",
+        "The members have not signed this data yet, and too few of their nodes report the same",
         "Try again. If you reach only your own member's node, trust it with `--unverified`.",
         STATE,
     ),
     Code.TRANSACTION_NOT_FOUND: Entry(
-        "No block holds this transaction",
+        "This node has no record of the transaction",
         "Check the id; ask `twinledger tx status` whether it is still pending.",
         MISSING,
     ),
     Code.HEAD_ROLLED_BACK: Entry(
-        "The node presents an older head than one that this client has verified",
+        "The node shows an older state of the ledger than you have already verified",
         "Ask another node; this one has lost what the members signed, or hides it.",
         INVALID,
     ),
     Code.HEAD_CONFLICT: Entry(
-        "The node is on another history than the head that this client has verified",
-        "Keep both heads and ask the members: no honest node can show this.",
+        "The node shows a history that contradicts what you have already verified",
+        "Keep the proofs of both versions and tell the members: no honest node can show this.",
         INVALID,
     ),
     Code.ANSWER_UNPROVEN: Entry(
-        "The node does not prove what it answers",
-        "Ask another node; or connect with verify=False to trust a node of your own.",
+        "The node's answer does not come with a valid proof",
+        "Ask another node. To trust a node of your own without proofs, use `--unverified`, or"
+        " verify=False in the Python SDK.",
         INVALID,
     ),
 }

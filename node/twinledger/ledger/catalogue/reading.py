@@ -5,34 +5,36 @@ from twinledger.ledger.catalogue.entry import INVALID, MISSING, RANGE, Entry
 
 READING: dict[Code, Entry] = {
     Code.BLOCK_NOT_FOUND: Entry(
-        "This node does not hold the block",
-        "Ask for a height it has executed and kept, or ask another node.",
+        "This node does not have that block",
+        "Ask for a block number (height) that it has reached and still keeps, or ask another node.",
         MISSING,
     ),
     Code.HEIGHT_NOT_REACHED: Entry(
-        "This node has not executed the height yet",
+        "This node has not reached that point of the ledger yet",
         "Wait, or ask another node.",
         RANGE,
         waiting_helps=True,
     ),
     Code.EVIDENCE_NOT_FOUND: Entry(
-        "The node has no evidence against this witness",
+        "The node has no evidence against this signer",
         "See `twinledger consortium evidence list`, or ask another node.",
         MISSING,
     ),
     Code.BAD_REQUEST: Entry(
-        "The request is not well-formed",
-        "Correct the field that the message names.",
+        "The request is not valid",
+        "Correct what the message names, and try again.",
         INVALID,
     ),
     Code.PRUNED: Entry(
-        "This node no longer keeps what was at that height",
-        "Ask for the oldest height that the message names or a later one, or ask another node.",
+        "This node no longer keeps data that old",
+        "Ask for the block number (height) that the message names or a later one, or ask another"
+        " node.",
         RANGE,
     ),
     Code.TILE_NOT_FOUND: Entry(
-        "The log has nothing at that path",
-        "Fetch the checkpoint; ask for tiles and entries of a tree of its size.",
+        "The node's public log has no file at that path",
+        "Fetch its file `checkpoint` first: it says how large the log is, and so which files"
+        " exist.",
         MISSING,
     ),
     Code.SERVICE_NOT_FOUND: Entry(

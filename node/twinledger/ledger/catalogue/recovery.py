@@ -5,8 +5,9 @@ from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, STATE, En
 
 RECOVERY: dict[Code, Entry] = {
     Code.STATEMENT_INVALID: Entry(
-        "The survivor's statement is damaged, was altered, or is not from the node that it names",
-        "Make it again on the survivor: `twinledger consortium recover statement`.",
+        "The surviving node's statement is damaged, was altered, or is not from the node that it"
+        " names",
+        "Make it again on that node: `twinledger consortium recover statement`.",
         INVALID,
     ),
     Code.RECOVERY_INVALID: Entry(
@@ -16,36 +17,39 @@ RECOVERY: dict[Code, Entry] = {
         INVALID,
     ),
     Code.RECOVERY_SIGNER: Entry(
-        "Somebody signed the recovery who does not speak for a member, or not for one alone",
-        "Begin again from the unsigned file; one admin of each member that certified heads signs.",
+        "The recovery is signed by somebody who does not speak for a member, or twice for one"
+        " member",
+        "Begin again from the unsigned file. For each member whose node was signing the ledger,"
+        " one admin signs.",
         DENIED,
     ),
     Code.RECOVERY_QUORUM: Entry(
-        "Fewer members support the recovery than a certificate needs",
-        "Find more members who sign and bring a node. If there are not so many any more, this"
-        " chain cannot go on: begin a new one with `twinledger genesis create`.",
+        "Too few members support the recovery",
+        "Find more members who sign and bring a node: it takes as many as must sign the ledger."
+        " If not so many are left, this ledger cannot go on: begin a new one with `twinledger"
+        " genesis create`.",
         STATE,
     ),
     Code.RECOVERY_SEALED: Entry(
         "The recovery was signed, and nothing can be added to it any more",
-        "Apply a complete one as it is, everywhere the same file: `twinledger consortium recover"
-        " apply`. To add to one that is not, draft it again.",
+        "If it is complete, apply the same file everywhere: `twinledger consortium recover"
+        " apply`. To add to an incomplete one, draft it again.",
         STATE,
     ),
     Code.RECOVERY_OTHER_HISTORY: Entry(
         "The recovery does not continue the history that this folder holds",
-        "Check that file and folder are of one chain; apply it with another survivor's folder, or"
-        " with none.",
+        "Check that file and folder belong to the same ledger; apply it with the folder of"
+        " another surviving node, or with none.",
         STATE,
     ),
     Code.RECOVERY_TWICE: Entry(
-        "Members signed two recoveries of one epoch",
+        "Members signed two different recoveries from the same outage",
         "Keep both files: the signatures in them prove it. Settle with the members named which"
         " one is valid before any node of either is trusted.",
         EXISTS,
     ),
     Code.EPOCH_OVER: Entry(
-        "The node is of an epoch that is over",
+        "The ledger was restarted by a recovery, and the node dates from before it",
         "Stop it for good; its member brings a fresh node with fresh keys, as"
         " docs/operations/quorum-loss.md says.",
         STATE,

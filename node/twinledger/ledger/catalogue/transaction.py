@@ -5,8 +5,9 @@ from twinledger.ledger.catalogue.entry import EXISTS, FULL, INVALID, STATE, UNKN
 
 TRANSACTION: dict[Code, Entry] = {
     Code.MALFORMED: Entry(
-        "The bytes are malformed",
-        "Build the message as docs/formats describes and send it unchanged.",
+        "The data is damaged or not in the expected format",
+        "If it is a file, check that it is the right one and complete. A program builds the"
+        " message as docs/formats describes and sends it unchanged.",
         INVALID,
     ),
     Code.UNKNOWN_FIELD: Entry(
@@ -16,22 +17,23 @@ TRANSACTION: dict[Code, Entry] = {
     ),
     Code.TOO_LARGE: Entry(
         "The transaction or the request is larger than it may be",
-        "Send less at a time; keep big files elsewhere and record their hash.",
+        "Send less at a time; keep big files elsewhere and record only their checksum (hash).",
         INVALID,
     ),
     Code.WRONG_CHAIN: Entry(
-        "The transaction is meant for another chain",
-        "Sign it again with this chain's id, or send it to a node of the chain it names.",
+        "This is meant for another ledger",
+        "Check that the profile and the node belong to the same ledger: their chain ids must"
+        " match. A transaction must be signed again for this ledger, or sent to the one it names.",
         INVALID,
     ),
     Code.EXPIRED: Entry(
-        "The transaction's expiry has passed, so it can never have an effect",
+        "The transaction has expired, so it can never take effect",
         "Sign a new one with a later expiry; check that your clock is right.",
         STATE,
     ),
     Code.LIFETIME_TOO_LONG: Entry(
         "The transaction's expiry lies too far ahead",
-        "Sign it again with an expiry within the consortium's max_lifetime_us of now.",
+        "Sign it again with an earlier expiry; the consortium's limit is max_lifetime_us from now.",
         INVALID,
     ),
     Code.UNKNOWN_SIGNER: Entry(
@@ -46,23 +48,24 @@ TRANSACTION: dict[Code, Entry] = {
     ),
     Code.WRONG_SIGNATURE_COUNT: Entry(
         "The transaction does not carry exactly one signature for each author",
-        "Let every author named in the body sign, in the body's order, and nobody else.",
+        "Let every author that it names sign, in that order, and nobody else.",
         INVALID,
     ),
     Code.BAD_SIGNATURE: Entry(
         "A signature of an author or of a new key is not valid",
-        "Sign the very bytes that are sent, with the domain prefix of docs/formats. A new key of "
-        "an admin or a node signs for its owner: `twinledger keygen` shows its key proof.",
+        "Sign again, and change nothing afterwards; docs/formats says exactly what a program must"
+        " sign. A new key of an admin or a node needs a signature of its own: the key proof that"
+        " `twinledger keygen` shows.",
         UNKNOWN_CALLER,
     ),
     Code.UNKNOWN_SUITE: Entry(
-        "The signature suite is not known",
-        "Use suite 1, Ed25519.",
+        "The signature is of a kind that this ledger does not know",
+        "Sign with Ed25519 (suite 1).",
         INVALID,
     ),
     Code.DUPLICATE: Entry(
         "This transaction has been executed before and takes no second effect",
-        "Ask GetTransaction for its receipt; sign a new one to do the same again.",
+        "Ask GetTransaction for its result; to do the same again, sign a new one.",
         EXISTS,
     ),
     Code.DUPLICATE_AUTHOR: Entry(
@@ -72,7 +75,7 @@ TRANSACTION: dict[Code, Entry] = {
     ),
     Code.TOO_MANY_AUTHORS: Entry(
         "The transaction has more authors than the consortium allows",
-        "Let fewer identities sign; one of a member is enough.",
+        "Let fewer identities sign; one for each member is enough.",
         INVALID,
     ),
     Code.NO_OPERATIONS: Entry(
@@ -86,18 +89,19 @@ TRANSACTION: dict[Code, Entry] = {
         INVALID,
     ),
     Code.UNKNOWN_OPERATION: Entry(
-        "The operation is of no kind that this ledger knows",
-        "Set exactly one kind of operation of docs/formats' version.",
+        "The operation is of a kind that this ledger does not know",
+        "Give each operation exactly one of the kinds that docs/formats lists.",
         INVALID,
     ),
     Code.EXECUTION_FAULT: Entry(
-        "The transaction holds something that this program did not foresee; nothing of it happened",
-        "Report it with the transaction's id: every node's log says what was raised, and where.",
+        "The transaction ran into an unexpected error and changed nothing",
+        "Please report it with the transaction's id: every node's log says what went wrong, and"
+        " where.",
         INVALID,
     ),
     Code.BLOCK_FULL: Entry(
-        "The block had no room for the transaction by the limits in force; its id stays free",
-        "Nothing: the nodes order it again until it expires.",
+        "The block had no room left for the transaction, so it has had no effect yet",
+        "Just wait: the nodes try again by themselves until it expires.",
         FULL,
         waiting_helps=True,
     ),

@@ -10,7 +10,7 @@ TWINS: dict[Code, Entry] = {
         MISSING,
     ),
     Code.TWIN_EXISTS: Entry(
-        "There is already a twin of this id, or there was one",
+        "There is already a twin with this id, or there was one",
         "Choose another id; ids are never used again.",
         EXISTS,
     ),
@@ -20,18 +20,19 @@ TWINS: dict[Code, Entry] = {
         STATE,
     ),
     Code.VERSION_MISMATCH: Entry(
-        "The twin has another version than the one expected",
+        "The twin is not at the version that you expected",
         "Read the twin, look at what changed, and sign a new transaction.",
         STATE,
     ),
     Code.BAD_TWIN_ID: Entry(
         "The twin id is not allowed",
-        "Use 1 to 128 of A-Z a-z 0-9 . _ : - beginning with a letter or digit.",
+        "Use 1 to 128 characters: letters A-Z and a-z, digits, '.', '_', ':' and '-'. Begin with"
+        " a letter or digit.",
         INVALID,
     ),
     Code.BAD_MODEL: Entry(
         "The model is not allowed",
-        "Use at most 128 printable ASCII characters, for example a DTMI.",
+        "Use at most 128 printable ASCII characters, such as dtmi:example:Pump;1.",
         INVALID,
     ),
     Code.BAD_CHANGE: Entry(
@@ -40,17 +41,18 @@ TWINS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.BAD_PATH: Entry(
-        "The property path is not allowed",
-        "Join segments of 1 to 64 of A-Z a-z 0-9 _ . - with '/'.",
+        "The property's name (path) is not allowed",
+        "Use names like flow or motor/speed. Each part between the slashes has 1 to 64"
+        " characters: letters A-Z and a-z, digits, '_', '.' and '-'.",
         INVALID,
     ),
     Code.PATH_TOO_DEEP: Entry(
-        "The property path has too many segments",
-        "Use fewer segments.",
+        "The property's name (path) has too many parts",
+        "Use fewer slashes in it.",
         INVALID,
     ),
     Code.PATH_CONFLICT: Entry(
-        "The path lies above or below another property's path",
+        "A name cannot be both a property and a group of properties, like motor and motor/speed",
         "Choose another path, or delete the other property first.",
         STATE,
     ),
@@ -61,7 +63,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.NOT_FINITE: Entry(
         "The value is not a finite number",
-        "Send no NaN and no infinity; leave the reading out or set it to null.",
+        "Send no NaN (not a number) and no infinity; leave the reading out or set it to null.",
         INVALID,
     ),
     Code.VALUE_TOO_DEEP: Entry(
@@ -70,8 +72,10 @@ TWINS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.BAD_VALUE: Entry(
-        "The value is not well-formed",
-        "Set exactly one kind, and order a map's keys by their bytes, 1 to 128 bytes each.",
+        "The ledger cannot store this value",
+        "Use a number, text, true or false, null, bytes, a time, a list or a map (docs/json.md)."
+        " In gRPC set exactly one kind, and order a map's keys, of 1 to 128 bytes each, by their"
+        " bytes.",
         INVALID,
     ),
     Code.PROPERTY_NOT_FOUND: Entry(
@@ -91,7 +95,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_RELATIONSHIP: Entry(
         "The relationship's name is not allowed",
-        "Use 1 to 64 of A-Z a-z 0-9 _ beginning with a letter.",
+        "Use 1 to 64 characters: letters A-Z and a-z, digits and '_'. Begin with a letter.",
         INVALID,
     ),
     Code.RELATIONSHIP_EXISTS: Entry(
@@ -105,7 +109,8 @@ TWINS: dict[Code, Entry] = {
         MISSING,
     ),
     Code.TOO_MANY_RELATIONSHIPS: Entry(
-        "The source has as many relationships as it may have, or the target from this member",
+        "One of the twins has reached its limit of relationships: all that leave it, or those"
+        " that arrive from this member",
         "Remove some first, or put a twin between them that stands for a group.",
         STATE,
     ),
@@ -115,8 +120,8 @@ TWINS: dict[Code, Entry] = {
         DENIED,
     ),
     Code.SIGN_OFF_MISSING: Entry(
-        "Too few of the parties that must sign this off have signed",
-        "Let as many of them as it says sign the same transaction, as its authors.",
+        "This change needs the signatures of several parties, and too few have signed",
+        "Let as many of them as the message says sign the same transaction, as its authors.",
         DENIED,
     ),
     Code.BAD_POLICY_PATH: Entry(
@@ -126,18 +131,20 @@ TWINS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.BAD_SUBJECT: Entry(
-        "The subject of the rule is not allowed",
+        "The rule does not say in a valid form whom it is for",
         "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or identity:MEMBER/NAME.",
         INVALID,
     ),
     Code.BAD_RULE: Entry(
         "The rule could never apply",
-        "Name an effect and at least one permission, each once, that can apply at the path.",
+        "Say whether it grants or revokes, and name at least one permission, each once, that can"
+        " apply at the path.",
         INVALID,
     ),
     Code.BAD_SIGN_OFF: Entry(
         "The sign-off could never be satisfied",
-        "Name members or identities as parties, each once, and at most as many signatures.",
+        "Name members or identities as parties, each once, and require no more signatures than"
+        " there are parties.",
         INVALID,
     ),
     Code.RULE_NOT_FOUND: Entry(
@@ -152,7 +159,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_MEMBER: Entry(
         "The member's name is not allowed",
-        "Use 1 to 64 of A-Z a-z 0-9 . _ - .",
+        "Use 1 to 64 characters: letters A-Z and a-z, digits, '.', '_' and '-'.",
         INVALID,
     ),
     Code.ALREADY_OWNER: Entry(
