@@ -180,7 +180,7 @@ NODE: dict[Code, Entry] = {
         STATE,
     ),
     Code.INTERNAL: Entry(
-        "twinledger ran into an unexpected error",
+        "The program ran into an unexpected error",
         "Please report it as a fault of the program, and keep the node's log and data.",
         INTERNAL,
     ),
