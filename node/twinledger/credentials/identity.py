@@ -74,7 +74,7 @@ class Identity:
         try:
             return cls(names.identity(name), key)
         except LedgerError as error:
-            raise unusable(path, str(error)) from error
+            raise unusable(path, error.summary) from error
 
     def save(self, path: str | Path, passphrase: bytes | None = None) -> None:
         """Writes a key file that only its owner can read; never overwrites a file.

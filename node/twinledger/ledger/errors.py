@@ -10,7 +10,7 @@ from __future__ import annotations
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.codes import Code
 
-__all__ = ["Code", "LedgerError", "invariant"]
+__all__ = ["Code", "LedgerError", "invariant", "summary_of"]
 
 
 class LedgerError(Exception):
@@ -39,8 +39,18 @@ class LedgerError(Exception):
         """A sentence that advises the reader on the next step."""
         return CATALOGUE[self.code].next_step
 
-    def __str__(self) -> str:
+    @property
+    def summary(self) -> str:
+        """The code and the message without the advice, for logs and inside other messages."""
         return f"{self.code}: {self.message}"
+
+    def __str__(self) -> str:
+        return f"{self.summary} Next: {self.next_step}"
+
+
+def summary_of(error: BaseException) -> str:
+    """Returns the text of any exception, without advice that is meant for another reader."""
+    return error.summary if isinstance(error, LedgerError) else str(error)
 
 
 def invariant(condition: object, message: str) -> None:

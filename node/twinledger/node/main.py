@@ -17,7 +17,7 @@ from typing import Final
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load
 from twinledger.node.logs import configure_logs
@@ -150,7 +150,7 @@ def _last_exit_of(error: BaseException) -> LastExit:
             error.code, error.sentence, error.next_step, int(error.exit_code), machine_us()
         )
     if not isinstance(error, LedgerError):
-        error = LedgerError(Code.INTERNAL, f"{type(error).__name__}: {error}")
+        error = LedgerError(Code.INTERNAL, f"{type(error).__name__}: {summary_of(error)}")
     exit_code = _EXIT_CODES.get(error.code, EX_SOFTWARE)
     return LastExit(error.code, error.message, error.next_step, exit_code, machine_us())
 

@@ -172,7 +172,7 @@ class RunningNode:
         try:
             available = keys.replaced_by(self.resources.configuration.keys.folder, own)
         except LedgerError as error:
-            logger.warning("a key is unusable", extra={"reason": str(error)})
+            logger.warning("a key is unusable", extra={"reason": error.summary})
             return
         if available and self.parts.feed.certified_height >= self._keys_left.height:
             logger.info("switching to new keys", extra={"height": self.parts.feed.height})
@@ -195,7 +195,7 @@ class RunningNode:
                     changed = True
                     self.parts.replica.transport.follow(diallings(self.resources))
             except LedgerError as error:
-                logger.warning("a transport key is unusable", extra={"reason": str(error)})
+                logger.warning("a transport key is unusable", extra={"reason": error.summary})
             # Only after reading the keys, or the ports would need a second new server for them.
             if changed:
                 self.ports.credentials_changed()

@@ -10,7 +10,7 @@ from typing import Final
 from twinledger.consortium.identities import identities_at
 from twinledger.consortium.rules import MEMBERS_MAX
 from twinledger.consortium.storing import find_endorsement, removed_members
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import LedgerError, summary_of
 from twinledger.node.assembly import Parts
 from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.calls.handlers import UNREAD_BYTES, Admission, service_handler
@@ -189,7 +189,7 @@ class Ports:
         try:
             await served.update()
         except (LedgerError, OSError) as error:
-            fields = {"port": served.port.name, "reason": str(error)}
+            fields = {"port": served.port.name, "reason": summary_of(error)}
             logger.warning("cannot update a port's credentials", extra=fields)
             self._credentials_changed.set()
             await asyncio.sleep(_TRY_AGAIN_S)

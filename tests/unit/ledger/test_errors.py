@@ -1,6 +1,9 @@
 """The error every layer raises, the catalogue, and the page about it."""
 
+import ast
+import inspect
 import pickle
+import re
 from pathlib import Path
 
 import pytest
@@ -8,7 +11,7 @@ import pytest
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.catalogue import CATALOGUE, REJECTIONS
 from twinledger.ledger.error_page import render
-from twinledger.ledger.errors import Code, LedgerError, invariant
+from twinledger.ledger.errors import Code, LedgerError, invariant, summary_of
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "errors.md"
 GRPC_STATUSES = {
@@ -50,7 +53,7 @@ def test_an_error_speaks_in_sentences():
     error = LedgerError(Code.TWIN_NOT_FOUND, "pump-7")
     assert error.message == "There is no such twin: pump-7."
     assert error.next_step == "Check the id, or create the twin first."
-    assert str(error) == "TWIN_NOT_FOUND: There is no such twin: pump-7."
+    assert error.summary == "TWIN_NOT_FOUND: There is no such twin: pump-7."
     assert LedgerError(Code.STOPPING).message == "This node is stopping."
 
 
@@ -68,3 +71,36 @@ def test_a_broken_invariant_is_an_internal_error():
 def test_faults_of_a_node_are_never_rejections():
     assert not REJECTIONS & {Code.INTERNAL, Code.DATA_DAMAGED, Code.DISK_FULL, Code.STOPPING}
     assert {Code.MALFORMED, Code.DUPLICATE, Code.TWIN_EXISTS, Code.LAST_ADMIN} <= REJECTIONS
+
+
+def test_the_text_of_an_error_ends_with_the_next_step():
+    error = LedgerError(Code.TWIN_NOT_FOUND, "pump-7")
+    assert str(error) == f"TWIN_NOT_FOUND: There is no such twin: pump-7. Next: {error.next_step}"
+
+
+def test_any_exception_has_a_summary_without_advice():
+    error = LedgerError(Code.TWIN_NOT_FOUND, "pump-7")
+    assert (summary_of(error), summary_of(OSError("full"))) == (error.summary, "full")
+
+
+def embeds(node: ast.AST, name: str | None) -> bool:
+    """Whether the node is `str(name)`, or `{name}` in an f-string."""
+    match node:
+        case ast.Call(ast.Name("str"), [ast.Name(used)]) | ast.FormattedValue(ast.Name(used), -1):
+            return used == name
+    return False
+
+
+def test_no_handler_copies_the_advice_of_an_error_into_another_text():
+    package = Path(inspect.getfile(LedgerError)).parents[1]
+    texts = {path: path.read_text(encoding="utf-8") for path in package.rglob("*.py")}
+    copies = [
+        f"{path}:{handler.lineno}: use .summary or summary_of()"
+        for path, text in texts.items()
+        if re.search(r"except .*LedgerError.* as ", text)
+        for handler in ast.walk(ast.parse(text))
+        if isinstance(handler, ast.ExceptHandler) and handler.type
+        if "LedgerError" in ast.unparse(handler.type)
+        if any(embeds(node, handler.name) for node in ast.walk(handler))
+    ]
+    assert copies == []

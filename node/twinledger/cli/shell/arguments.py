@@ -8,7 +8,7 @@ import click
 
 from twinledger.client.wire import PropertyValue, microseconds
 from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, summary_of
 
 
 def value_of(text: str) -> PropertyValue:
@@ -66,7 +66,7 @@ def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) 
             else microseconds(datetime.fromisoformat(text))
         )
     except (ValueError, LedgerError) as error:
-        raise click.BadParameter(f"{text!r}: {error}") from error
+        raise click.BadParameter(f"{text!r}: {summary_of(error)}") from error
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

@@ -155,7 +155,7 @@ async def _without_leader(ledger: Ledger) -> str:
         await ledger.linearize(timeout_seconds=_LEADER_SECONDS)
     except LedgerError as error:
         if error.code is Code.NO_LEADER:
-            return str(error).removesuffix(".")
+            return error.summary.removesuffix(".")
     return ""
 
 

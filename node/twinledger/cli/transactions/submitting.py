@@ -86,7 +86,7 @@ class Report:
                 }
             )
         elif error is not None:
-            click.echo(f"line {line_number}: {error}\n  Next: {error.next_step}", err=True)
+            click.echo(f"line {line_number}: {error.summary}\n  Next: {error.next_step}", err=True)
 
 
 def _transactions(lines: Iterable[bytes]) -> Iterator[tuple[int, list[Operation]]]:

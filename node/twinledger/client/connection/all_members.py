@@ -8,6 +8,7 @@ from typing import Generic, TypeVar
 
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.nodes import Nodes, RemoteNode
+from twinledger.ledger.errors import summary_of
 
 Answer = TypeVar("Answer")
 
@@ -40,7 +41,7 @@ async def ask_all(
             try:
                 height, answer = await read(node, deadline.remaining)
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
-                _logger.debug("%s gave no valid answer: %s", node.endpoint, error)
+                _logger.debug("%s gave no valid answer: %s", node.endpoint, summary_of(error))
                 continue
             name = node.endpoint.node_id or node.address
             return nodes.owner(node), ReportedAnswer(answer, height, (name,))

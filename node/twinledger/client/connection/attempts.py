@@ -179,7 +179,11 @@ class Refusals:
             if refusal.code is not code and refusal.code not in NOT_STORED:
                 does = f"refused with {code}" if code else "answered"
                 _logger.warning(
-                    "%s refused a request that %s %s: %s", node.endpoint, by.endpoint, does, refusal
+                    "%s refused a request that %s %s: %s",
+                    node.endpoint,
+                    by.endpoint,
+                    does,
+                    refusal.summary,
                 )
                 self._nodes.demote(node)
         self._refused.clear()

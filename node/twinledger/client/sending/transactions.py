@@ -132,7 +132,7 @@ class SignedTransaction:
             self.deliveries.leave_open()
         if not self.deliveries.open or isinstance(failure, NoEffect | OutcomeUnknown):
             return failure
-        return OutcomeUnknown(self, str(failure).removesuffix("."))
+        return OutcomeUnknown(self, failure.summary.removesuffix("."))
 
 
 class OutcomeUnknown(LedgerError):  # noqa: N818 - it is a state of the transaction

@@ -223,7 +223,7 @@ class Submission:
             except LedgerError as error:
                 self.preparation.forget([pending.raw])
                 if pending.id in self.pool:
-                    self._give_up(pending, f"the leader refused it: {error}".rstrip("."))
+                    self._give_up(pending, f"the leader refused it: {error.summary}".rstrip("."))
 
     async def _prepared(self, raws: Sequence[bytes], caller: Account) -> list[Prepared]:
         # Keep the handles until all are done: large transactions evict each other from the cache,

@@ -208,7 +208,7 @@ def _is_usable(certificate: bytes, node_id: NodeId) -> bool:
         check_certificate(certificate, node_id)
     except LedgerError as error:
         logger.warning(
-            "a node's certificate is unusable", extra={"peer": node_id, "reason": str(error)}
+            "a node's certificate is unusable", extra={"peer": node_id, "reason": error.summary}
         )
         return False
     return True

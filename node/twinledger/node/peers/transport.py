@@ -21,7 +21,7 @@ import grpc
 from twinledger.client.connection.failures import end_if_cancelled, from_rpc
 from twinledger.consensus import Message, NodeId
 from twinledger.credentials.channels import is_connected
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import SIGNAL_S, Clock
 from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.bounds import COSIGNATURES_MAX, MESSAGES_MAX, read_answer
@@ -283,7 +283,7 @@ class Peer:
             logger.exception(
                 "unexpected error while talking to a peer", extra={"peer": self.node_id}
             )
-            self.trouble = f"{self.node_id}: {type(error).__name__}: {error}"
+            self.trouble = f"{self.node_id}: {type(error).__name__}: {summary_of(error)}"
             return False
 
     async def _wait_to_dial(self, pause: float) -> float:
@@ -391,7 +391,7 @@ class Peer:
                 self._warn(reason)
                 self.trouble = ""
             elif not self._logged_unreachable:
-                fields = {"peer": self.node_id, "reason": str(reason)[:_TROUBLE_LENGTH]}
+                fields = {"peer": self.node_id, "reason": reason.summary[:_TROUBLE_LENGTH]}
                 logger.info("peer is unreachable", extra=fields)
             self._logged_unreachable = True
             if self._diagnosis is None or self._diagnosis.done():
@@ -415,7 +415,7 @@ class Peer:
         self.trouble = trouble
 
     def _warn(self, reason: LedgerError) -> None:
-        fields = {"peer": self.node_id, "reason": str(reason)[:_TROUBLE_LENGTH]}
+        fields = {"peer": self.node_id, "reason": reason.summary[:_TROUBLE_LENGTH]}
         logger.warning("stream to peer lost", extra=fields)
 
     async def _outgoing(self, stream: int) -> AsyncIterator[ExchangeRequest]:

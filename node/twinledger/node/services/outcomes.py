@@ -78,7 +78,9 @@ class Outcomes:
                 outcomes = await self._settle([location for _, _, location in in_blocks])
             except LedgerError as error:
                 # They are in a block, so this must not look like their refusal.
-                raise LedgerError(Code.OUTCOME_UNKNOWN, str(error), error.retry_after_us) from error
+                raise LedgerError(
+                    Code.OUTCOME_UNKNOWN, error.summary, error.retry_after_us
+                ) from error
             for (sequence, transaction_id, _), settled in zip(in_blocks, outcomes, strict=True):
                 self._deliver((sequence, transaction_id, settled), wait_for)
         self._changed.set()

@@ -340,7 +340,7 @@ class PeerService:
                 except LedgerError as error:
                     logger.warning(
                         "closed a peer stream",
-                        extra={"peer": stream.sender, "reason": str(error)},
+                        extra={"peer": stream.sender, "reason": error.summary},
                     )
                     stream.close(error)
 

@@ -14,7 +14,7 @@ from itertools import groupby
 from typing import Final
 
 from twinledger.consensus import NodeId, SnapshotToInstall
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.peers.transport import Peer
 from twinledger.node.snapshots.certifying import check_certified
@@ -111,12 +111,14 @@ class SnapshotFetcher:
             logger.exception(
                 "unexpected error while fetching a snapshot", extra={"peer": offer.sender}
             )
-            return await self._fail(offer, snapshot_invalid(f"{type(error).__name__}: {error}"))
+            return await self._fail(
+                offer, snapshot_invalid(f"{type(error).__name__}: {summary_of(error)}")
+            )
         return 0.0
 
     async def _fail(self, offer: SnapshotToInstall, error: LedgerError) -> float:
         """Abandons an offer; returns the seconds to pause."""
-        fields = {"peer": offer.sender, "height": offer.snapshot.index, "reason": str(error)}
+        fields = {"peer": offer.sender, "height": offer.snapshot.index, "reason": error.summary}
         logger.warning("cannot fetch the snapshot", extra=fields)
         if error.code not in _RESUMABLE:
             await asyncio.to_thread(self.folder.snapshots.drop_incoming)

@@ -113,7 +113,7 @@ class SnapshotTaker:
                 await loop.run_in_executor(self.threads.snapshots, self.folder.drop_unfinished)
             elif error.code is not Code.OVERLOADED:  # too many open reads: retry later
                 raise
-            logger.warning("cannot take a snapshot", extra={"reason": str(error)})
+            logger.warning("cannot take a snapshot", extra={"reason": error.summary})
             return
         self.newest, self._certificates_of = taken.manifest, -1
         logger.info(
@@ -146,7 +146,9 @@ class SnapshotTaker:
         try:
             write_certificates(self.folder.find(manifest.id).path, certificates)
         except LedgerError as error:  # its folder was deleted
-            logger.warning("cannot store a snapshot's certificates", extra={"reason": str(error)})
+            logger.warning(
+                "cannot store a snapshot's certificates", extra={"reason": error.summary}
+            )
 
     async def _prune(self, applied: int) -> None:
         loop = asyncio.get_running_loop()
