@@ -53,8 +53,10 @@ async def check_removal(ledger: Ledger, planned: Plan) -> None:
             detail = f"{needed} other nodes must certify the removal, and {able} answer now"
             staying = [node.node_id for _, node in planned.after.nodes]
             if silent := [each for each in staying if each not in _answering(status)]:
-                command = f"twinledger consortium replace-node {silent[0]} join.json"
-                detail += f"; first start {silent[0]}, or have its member replace it: `{command}`"
+                detail += (
+                    f"; first start {silent[0]}, or have its member replace it"
+                    " (docs/operations/replace.md)"
+                )
             if able >= needed:
                 detail = f"height {certified + 1} waits to be certified, perhaps by that member"
             raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)

@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
@@ -16,6 +17,7 @@ from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.files.user_files import read_file, replace_file, write_new_file
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES, Limits
 from twinledger.ledger.names import IdentityName
@@ -59,7 +61,7 @@ def create(
     if as_json:
         print_json({"file": file, "name": name})
     else:
-        click.echo(f"Began {file}. Next: twinledger genesis add {file} JOIN_FILE")
+        click.echo(f"Began {file}. Next: {next_command(Step.ADD_FOUNDER, genesis_file=file)}")
 
 
 @genesis.command(example="twinledger genesis add genesis.json utility.join.json")

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes, time_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
@@ -20,6 +21,7 @@ from twinledger.client import (
     Rejected,
     TransactionReceipt,
 )
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
 from twinledger.ledger.roles import Role
 
@@ -231,6 +233,7 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
         print_json(receipt)
     else:
         click.echo(f"{name} has another key since block {receipt.height}; it is in {out}.")
+        click.echo("Put that file where the old key was, and keep the old key under another name")
         click.echo(
-            f"Keep the old one until `twinledger identity list` shows {created.public_key.hex()}."
+            f"until `{next_command(Step.LIST_IDENTITIES)}` shows {created.public_key.hex()}."
         )

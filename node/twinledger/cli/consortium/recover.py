@@ -5,6 +5,7 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
@@ -15,6 +16,7 @@ from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import double_signers
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
 from twinledger.files.user_files import read_file, replace_file, write_new_file
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
 from twinledger.maintenance.joining import read_join_file
@@ -204,7 +206,7 @@ def apply(
         print_json({"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height})
     else:
         click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
-        click.echo(f"Next: twinledger node run --config {fresh.config}")
+        click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=fresh.config)}")
 
 
 @recover.command(example="twinledger consortium recover profile recovery.json --out profile.toml")

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.output import print_fields, print_table, time_text
 from twinledger.client import TransactionReceipt
 from twinledger.client.records.consortium import ConsortiumState
@@ -17,13 +18,11 @@ from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.rules import default_quorum
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import record_to_json
 
 _OUTCOMES: Final = {
-    "PROPOSED": (
-        "Proposal {} is made, with your approval. Others vote: consortium vote {} --approve, or"
-        " --reject"
-    ),
+    "PROPOSED": "Proposal {} is made, with your approval.",
     "VOTED": "The vote on proposal {} is counted; it is still open.",
     "PROPOSAL_PASSED": "Proposal {} has passed and taken effect.",
     "PROPOSAL_REJECTED": "Proposal {} is rejected: it cannot pass any more.",
@@ -32,9 +31,13 @@ _OUTCOMES: Final = {
 
 
 def receipt_text(receipt: TransactionReceipt) -> str:
-    """Returns a sentence with the outcome of a proposal or a vote."""
+    """Returns the outcome of a proposal or a vote, and how others vote on a new proposal."""
     (event,) = receipt.events
-    return f"{_OUTCOMES[event.kind].format(event.subject, event.subject)} (block {receipt.height})"
+    outcome = f"{_OUTCOMES[event.kind].format(event.subject)} (block {receipt.height})"
+    if event.kind != "PROPOSED":
+        return outcome
+    vote = next_command(Step.VOTE, number=event.subject)
+    return f"{outcome}\nOthers vote, with --approve or --reject: {vote}"
 
 
 def change_text(change: Change) -> str:
@@ -156,8 +159,8 @@ def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
     if able < needed:
         warnings.append(
             f"{needed} nodes must certify this change, and {able} could now: neither it nor "
-            "anything later would be certified before others are back or replaced (consortium "
-            "replace-node)."
+            "anything later would be certified before others are back or replaced "
+            "(docs/operations/replace.md)."
         )
     before, after = Quorums.of(planned.before), Quorums.of(planned.after)
     members = len(after.nodes)

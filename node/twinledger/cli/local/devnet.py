@@ -11,6 +11,7 @@ from rich.console import Console
 from rich.live import Live
 from rich.table import Table
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY, json_option
 from twinledger.cli.shell.output import print_json, print_table, spinner
@@ -18,6 +19,7 @@ from twinledger.devnet.control import Devnet, DownReport, refresh_profile
 from twinledger.devnet.creation import NODES_MAX, create
 from twinledger.devnet.layout import FILE_NAME, Layout
 from twinledger.devnet.status import NodeView, to_json, view_nodes
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
@@ -136,7 +138,8 @@ def kill(name: str, folder: Path, as_json: bool) -> None:
     if as_json:
         print_json({"killed": node.name})
     else:
-        click.echo(f"Killed {node.name}. Next: twinledger devnet restart {node.name}")
+        restart = next_command(Step.RESTART_DEVNET_NODE, node=node.name)
+        click.echo(f"Killed {node.name}. Next: {restart}")
 
 
 @devnet.command(

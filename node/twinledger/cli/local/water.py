@@ -6,9 +6,11 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import DIRECTORY, json_option
 from twinledger.cli.shell.output import print_json_line
+from twinledger.ledger.catalogue.steps import Step
 
 STEPS = 97
 STEPS_MIN = 4
@@ -62,6 +64,7 @@ def water(context: click.Context, folder: Path | None, steps: int, as_json: bool
 def _keep_or_remove(workspace: Path, *, keep: bool) -> None:
     """Prints the data's location if it is to be kept, and otherwise removes it."""
     if keep:
-        click.echo(f"The nodes' data is kept: twinledger devnet up --dir {workspace}", err=True)
+        start = next_command(Step.START_DEVNET, devnet=workspace)
+        click.echo(f"The nodes' data is kept: {start}", err=True)
     else:
         shutil.rmtree(workspace)

@@ -4,12 +4,14 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.consensus import NodeId
+from twinledger.ledger.catalogue.steps import Step
 
 
 @click.command(
@@ -80,4 +82,5 @@ def restore(source: Path, node_id: str, folder: Path, as_json: bool) -> None:
     if as_json:
         print_json({"data_dir": folder, "node_id": node_id, "height": height})
     else:
-        click.echo(f"Made {folder} up to height {height}. Next: twinledger node audit {folder}")
+        audit = next_command(Step.AUDIT, data_folder=folder)
+        click.echo(f"Made {folder} up to height {height}. Next: {audit}")

@@ -4,10 +4,12 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import DIRECTORY, FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.cli.shell.passphrases import ask_passphrase
+from twinledger.ledger.catalogue.steps import Step
 
 
 @click.command(
@@ -40,8 +42,16 @@ def init(
     config = make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
     if as_json:
         print_json({"config": config, "node_id": node_id})
+    elif join is None:
+        click.echo(f"Made {config}. Next: {next_command(Step.RUN_NODE, node_toml=config)}")
     else:
-        click.echo(f"Made {config}. Next: twinledger node run --config {config}")
+        # The nodes and certificates of the genesis file may all have changed since.
+        peers = folder / "peers.toml"
+        write = next_command(Step.WRITE_PEERS, peers_file=peers)
+        start = next_command(Step.RUN_JOINING_NODE, node_toml=config, peers_file=peers)
+        click.echo(f"Made {config}. To find the other nodes it needs a fresh profile.")
+        click.echo(f"A member writes it, unless you have one already: {write}")
+        click.echo(f"Next: {start}")
 
 
 @click.command(cls=ExampledCommand, example="twinledger node run --config node/node.toml")

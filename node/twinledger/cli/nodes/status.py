@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import click
 
+from twinledger.cli.shell.advice import completed
 from twinledger.cli.shell.connection import find_caller, find_target
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
@@ -111,7 +112,7 @@ def _print_down(config: Path, error: LedgerError, as_json: bool) -> None:
         return
     click.echo(f"It stopped at {time_text(last['time_us'])}: {last['sentence']} [{last['code']}]")
     if last["next_step"]:
-        click.echo(f"  Next: {last['next_step']}")
+        click.echo(f"  Next: {completed(last['next_step'])}")
 
 
 def _print_status(reported: NodeStatus) -> None:
@@ -154,7 +155,7 @@ def _print_status(reported: NodeStatus) -> None:
         ],
     )
     for warning in reported.warnings:
-        click.echo(f"Warning: {warning}")
+        click.echo(f"Warning: {completed(warning)}")
 
 
 def _clock_text(ahead_us: int | None) -> str:

@@ -12,24 +12,28 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from twinledger.cli.shell.advice import (
+    DEVNET_VARIABLE,
+    PROFILE_VARIABLE,
+    next_command,
+    remember_identity,
+)
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Ledger, OutcomeUnknown, Profile, connect
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path
 from twinledger.ledger import names
+from twinledger.ledger.catalogue.steps import PROGRAM, Step
 from twinledger.ledger.errors import Code, LedgerError
 
 _UNCERTIFIED_WARNING: Final = (
     "Warning: what can be proven is old. A node has executed height {}, but not enough members' "
-    "nodes have signed it yet; `twinledger node status --node NODE` names those that are silent."
+    "nodes have signed it yet; `{}` names those that are silent."
 )
 _LEADER_SECONDS: Final = 2.0
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 Result = TypeVar("Result")
-
-DEVNET_VARIABLE: Final = "TWINLEDGER_DEVNET"
-PROFILE_VARIABLE: Final = "TWINLEDGER_PROFILE"
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,15 +118,21 @@ class Connection:
                 except LedgerError as error:
                     if error.code is not Code.NOT_AGREED:
                         raise
-                    words = ["twinledger", *sys.argv[1:], "--unverified", *self._own_node()]
+                    own = ["--node", node] if (node := self._own_node()) else []
+                    words = [PROGRAM, *sys.argv[1:], "--unverified", *own]
                     detail = f"{error.detail}. To trust a single node: `{shlex.join(words)}`"
                     raise LedgerError(error.code, detail) from error
                 finally:
                     # Warn after an error too: a missing record may just not be certified yet.
                     if ledger.uncertified_height:
-                        click.echo(_UNCERTIFIED_WARNING.format(ledger.uncertified_height), err=True)
+                        self._warn_uncertified(ledger.uncertified_height)
 
         return asyncio.run(connected())
+
+    def _warn_uncertified(self, height: int) -> None:
+        node = self.node or self._own_node() or self.target.trusted.nodes[0].node_id
+        status = next_command(Step.NODE_STATUS, node=node)
+        click.echo(_UNCERTIFIED_WARNING.format(height, status), err=True)
 
     def run_up_to_date(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
         """Like `run`, but reads see everything that several members' nodes have executed.
@@ -137,16 +147,16 @@ class Connection:
 
         return self.run(up_to_date)
 
-    def _own_node(self) -> list[str]:
-        """Returns the `--node` option for the caller's own member's node, unless one was named.
+    def _own_node(self) -> str | None:
+        """Returns the id of the caller's own member's node, unless the user named a node.
 
         The nearest node may be the very one that disagrees with all others.
         """
         if self.node or self.target.identity is None:
-            return []
+            return None
         own = self.target.identity.member
         node_ids = [each.node_id for each in self.target.trusted.nodes]
-        return next((["--node", each] for each in node_ids if names.owner_of(each) == own), [])
+        return next((each for each in node_ids if names.owner_of(each) == own), None)
 
 
 async def _without_leader(ledger: Ledger) -> str:
@@ -197,6 +207,8 @@ def connection_options(command: Command) -> Callable[..., Any]:
         **kwargs: Any,
     ) -> Any:
         target = find_target(devnet, identity, profile)
+        if target.identity is not None:
+            remember_identity(target.identity.name)
         connection = Connection(target, timeout_seconds, not unverified, first_node)
         return command(*args, connection=connection, **kwargs)
 

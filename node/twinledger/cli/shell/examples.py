@@ -4,6 +4,8 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.advice import remember_options
+
 
 class ExampledCommand(click.Command):
     """A command with an example."""
@@ -12,6 +14,11 @@ class ExampledCommand(click.Command):
         """`example` is shown line by line, never wrapped."""
         super().__init__(*args, **kwargs)
         self.example = example
+
+    def invoke(self, ctx: click.Context) -> Any:
+        """Runs the command; any advice that it leads to carries its options."""
+        remember_options(ctx)
+        return super().invoke(ctx)
 
     def format_epilog(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Ends the help with the example."""

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 
 import click
 
+from twinledger.cli.shell.advice import completed
 from twinledger.ledger.errors import Code, LedgerError
 
 _JSON = "twinledger.cli.json"
@@ -26,12 +27,17 @@ def report(error: LedgerError, ctx: click.Context) -> None:
     if wants_json(ctx):
         click.echo(json.dumps(error_json(error)), err=True)
     else:
-        click.echo(f"Error {error.code}: {error.message}\n  Next: {error.next_step}", err=True)
+        text = f"Error {error.code}: {error.message}\n  Next: {error.next_step}"
+        click.echo(completed(text), err=True)
 
 
 def error_json(error: LedgerError) -> dict[str, str]:
-    """Returns an error as a JSON object."""
-    return {"code": str(error.code), "message": error.message, "next_step": error.next_step}
+    """Returns an error as a JSON object; the commands in it have the user's options."""
+    return {
+        "code": str(error.code),
+        "message": completed(error.message),
+        "next_step": completed(error.next_step),
+    }
 
 
 @contextmanager

@@ -48,5 +48,5 @@ def spinner(text: str) -> AbstractContextManager[object]:
     """Returns a context that displays a spinner with this text if standard error is a terminal."""
     from rich.console import Console  # slow to import, and not part of the base installation
 
-    console = Console(stderr=True)
+    console = Console(stderr=True, soft_wrap=True)
     return console.status(text) if console.is_terminal else nullcontext()

@@ -6,10 +6,12 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.client import Ledger, Proof, Question, TrustedHead
+from twinledger.ledger.catalogue.steps import Step
 
 
 def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -49,14 +51,20 @@ def write_proof(
     if as_json:
         print_json({**proof.proven.as_json(), "file": str(out), "bytes": len(proof.raw)})
     else:
-        print_proof(proof, out)
+        print_proof(proof, out, connection, head)
 
 
-def print_proof(proof: Proof, out: Path) -> None:
+def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | None = None) -> None:
     """Prints the statements of a saved proof, and how to check it."""
     for sentence in proof.proven.sentences:
         click.echo(sentence)
-    click.echo(f"Proven in {out}, {len(proof.raw)} bytes. Check it with: twinledger verify {out}")
+    if head is None:
+        # The chain id is that of the user's profile. A proof must never vouch for its own.
+        chain_id = connection.target.trusted.chain_id.hex()
+        check = next_command(Step.VERIFY, proof_file=out, chain_id=chain_id)
+    else:
+        check = next_command(Step.VERIFY_FROM_HEAD, proof_file=out, head_file=head)
+    click.echo(f"Proven in {out}, {len(proof.raw)} bytes. Check it with: {check}")
 
 
 def save_proof(proof: Proof, out: Path) -> None:

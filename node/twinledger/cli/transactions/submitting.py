@@ -9,6 +9,7 @@ import click
 from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
+from twinledger.cli.shell.advice import completed, next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import print_json, print_json_line
@@ -28,6 +29,7 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.ledger import json_form
+from twinledger.ledger.catalogue.steps import Step
 
 
 class Report:
@@ -40,7 +42,7 @@ class Report:
             TextColumn("{task.description}"),
             MofNCompleteColumn(),
             TimeElapsedColumn(),
-            console=Console(stderr=True),
+            console=Console(stderr=True, soft_wrap=True),
             transient=True,
             disable=as_json or not sys.stderr.isatty(),
         )
@@ -86,7 +88,10 @@ class Report:
                 }
             )
         elif error is not None:
-            click.echo(f"line {line_number}: {error.summary}\n  Next: {error.next_step}", err=True)
+            click.echo(
+                f"line {line_number}: {error.summary}\n  Next: {completed(error.next_step)}",
+                err=True,
+            )
 
 
 def _transactions(lines: Iterable[bytes]) -> Iterator[tuple[int, list[Operation]]]:
@@ -158,7 +163,7 @@ def submit_with_receipt(
             receipt = await ledger.send(transaction, certified=True)
             return receipt, await ledger.prove(proofs.transaction(receipt.transaction_id))
         except LedgerError as error:
-            detail = _with_effect_note(error.detail, receipt)
+            detail = _with_effect_note(error.detail, receipt, proof_file=out)
             raise LedgerError(error.code, detail, error.retry_after_us) from error
 
     receipt, proof = connection.run(work)
@@ -172,7 +177,7 @@ def submit_with_receipt(
             {**status, "file": out, "bytes": len(proof.raw), "proof": proof.proven.as_json()}
         )
     else:
-        print_proof(proof, out)
+        print_proof(proof, out, connection)
 
 
 def _check_writable(out: Path) -> None:
@@ -186,11 +191,12 @@ def _check_writable(out: Path) -> None:
         out.unlink()
 
 
-def _with_effect_note(problem: str, receipt: TransactionReceipt) -> str:
+def _with_effect_note(problem: str, receipt: TransactionReceipt, **known: Path) -> str:
     """Adds that the transaction took effect, so that the user does not submit it a second time."""
     transaction_id = receipt.transaction_id.hex()
+    prove = next_command(Step.PROVE_TRANSACTION, transaction_id=transaction_id, **known)
     note = (
         f"transaction {transaction_id} took effect in block {receipt.height} all the same, "
-        f"only its proof is missing: twinledger tx prove {transaction_id} --out FILE"
+        f"only its proof is missing: `{prove}`"
     )
     return f"{problem}; {note}" if problem else note

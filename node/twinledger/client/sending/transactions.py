@@ -10,6 +10,7 @@ from twinledger.client.connection.failures import NoEffect, NotAccepted, Unconfi
 from twinledger.client.operations import Operation
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
+from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SUITE_ED25519
 from twinledger.ledger.limits import RANGES
@@ -148,6 +149,11 @@ class OutcomeUnknown(LedgerError):  # noqa: N818 - it is a state of the transact
         super().__init__(Code.OUTCOME_UNKNOWN, f"{label}; {detail}" if detail else label)
         self.transaction = transaction
         self.transaction_id: bytes = transaction.id
+
+    @property
+    def next_step(self) -> str:
+        """The advice, with the transaction's id in its command."""
+        return fill_in(super().next_step, transaction_id=self.transaction_id.hex())
 
 
 def sign_transaction(

@@ -1,7 +1,7 @@
 """The catalogue of errors: for every code its message, the next step and its gRPC status.
 
 The one table behind ``LedgerError.message``, the services' status codes and ``docs/errors.md``;
-each module here holds one of its sections.
+each module here holds one of its sections. ``steps`` holds the commands that advice may name.
 
 A new error needs its name in ``codes`` and its entry in a section. Then regenerate the page with
 ``python -m twinledger.ledger.error_page > docs/errors.md``. An operation may raise only the codes

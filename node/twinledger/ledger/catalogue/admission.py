@@ -2,6 +2,7 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DOWN, FULL, RANGE, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 ADMISSION: dict[Code, Entry] = {
     Code.POOL_FULL: Entry(
@@ -37,9 +38,9 @@ ADMISSION: dict[Code, Entry] = {
     ),
     Code.OUTCOME_UNKNOWN: Entry(
         "It is not known yet whether the transaction took effect",
-        "Ask `twinledger tx status ID` (GetTransaction) until it shows a result or EXPIRED, or"
-        " send the very same signed transaction again: it never takes effect twice. If you sign a"
-        " new one, both may take effect.",
+        f"Ask {Step.ASK_OUTCOME} (GetTransaction) until it shows a result or EXPIRED, or send the "
+        "very same signed transaction again: it never takes effect twice. If you sign a new one, "
+        "both may take effect.",
         "DEADLINE_EXCEEDED",
         waiting_helps=True,
     ),

@@ -2,6 +2,7 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DOWN, MISSING, STATE, UNKNOWN_CALLER, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 CLIENT: dict[Code, Entry] = {
     Code.CONNECTION_LOST: Entry(
@@ -39,13 +40,13 @@ CLIENT: dict[Code, Entry] = {
     ),
     Code.NO_SUCH_NODE: Entry(
         "There is no such node",
-        "Choose one that the message, `consortium show` or `devnet status` lists.",
+        f"Choose one that the message lists, or {Step.SHOW_CONSORTIUM}.",
         MISSING,
     ),
     Code.NOT_DRAINED: Entry(
         "The node is not safe to stop yet",
-        "It is still finishing its work: ask again, or put it back into service with `node drain"
-        " --undo`.",
+        "It is still finishing its work: ask again, or put it back into service with "
+        f"{Step.UNDO_DRAIN}.",
         STATE,
     ),
 }

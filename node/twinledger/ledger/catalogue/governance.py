@@ -2,11 +2,12 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, MISSING, STATE, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 GOVERNANCE: dict[Code, Entry] = {
     Code.NOT_A_VOTER: Entry(
         "Only an admin of a member can propose, vote and withdraw",
-        "Sign with the key of an admin of a member; `twinledger consortium show` names them.",
+        f"Sign with the key of an admin of a member; {Step.LIST_IDENTITIES} names them.",
         DENIED,
     ),
     Code.BAD_PROPOSAL: Entry(
@@ -17,12 +18,12 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.NO_CHANGE: Entry(
         "Nothing would change",
-        "It is so already; compare with `twinledger consortium show`.",
+        f"It is so already; compare with {Step.SHOW_CONSORTIUM}.",
         STATE,
     ),
     Code.GROUND_MOVED: Entry(
         "The consortium has changed since the plan was made",
-        "Make the plan again with `twinledger consortium plan`, look at it, and propose that.",
+        f"Make the plan again with {Step.PLAN}, look at it, and propose that.",
         STATE,
     ),
     Code.QUORUM_IMPOSSIBLE: Entry(
@@ -42,7 +43,7 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.PROPOSAL_NOT_FOUND: Entry(
         "There is no such proposal",
-        "List them with `twinledger consortium proposals`.",
+        f"List them with {Step.LIST_PROPOSALS}.",
         MISSING,
     ),
     Code.PROPOSAL_CLOSED: Entry(
@@ -57,7 +58,7 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.PLAN_CHANGED: Entry(
         "The vote is for a different change than this proposal makes",
-        "Read the proposal with `twinledger consortium proposals` and vote on what it says.",
+        f"Read the proposal with {Step.LIST_PROPOSALS} and vote on what it says.",
         STATE,
     ),
     Code.VOTED_TWICE: Entry(
@@ -78,18 +79,18 @@ GOVERNANCE: dict[Code, Entry] = {
     Code.JOIN_INVALID: Entry(
         "The join file, in which a company introduces its node and admin, is damaged or was"
         " altered",
-        "Get the file again from the member. `twinledger consortium join init` makes it; with "
-        "--identity where the member is in the consortium already.",
+        f"Get the file again from the member. A new member makes it with {Step.MAKE_JOIN_FILE}; "
+        "one that is in the consortium already adds --identity and the key file of its admin.",
         INVALID,
     ),
     Code.NODE_NOT_FOUND: Entry(
         "The member has no such node",
-        "Check the id with `twinledger consortium show`.",
+        f"Check the id with {Step.SHOW_CONSORTIUM}.",
         MISSING,
     ),
     Code.SEAT_TAKEN: Entry(
         "The member already has a node, and each member runs only one",
-        "Replace it: `twinledger consortium replace-node NODE JOIN_FILE`.",
+        f"Replace it: {Step.REPLACE_NODE}.",
         EXISTS,
     ),
     Code.MEMBER_NAME_USED: Entry(
@@ -116,14 +117,14 @@ GOVERNANCE: dict[Code, Entry] = {
     Code.BAD_ENDORSEMENT: Entry(
         "A new key for an admin or a node must be approved by an admin of the member, and this"
         " one is not",
-        "Use the command that adds the approval: `twinledger identity add` or `identity rotate`"
-        " for an admin, `node rotate-key --witness` or `consortium replace-node` for the key with"
-        " which a node signs the ledger.",
+        "Let the command line make the change, which adds the approval: "
+        "docs/operations/rotate.md has the commands for new keys, and docs/operations/replace.md "
+        "those for a new node.",
         INVALID,
     ),
     Code.BAD_CERTIFICATE: Entry(
         "A node cannot use this TLS certificate",
-        "Use the one that `twinledger consortium join init` makes: self-signed, ECDSA P-256.",
+        f"Use the one that {Step.MAKE_JOIN_FILE} makes: self-signed, ECDSA P-256.",
         INVALID,
     ),
     Code.LAST_CERTIFICATE: Entry(
@@ -144,8 +145,8 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.WITNESS_UNKNOWN: Entry(
         "No member's node signs the ledger with this key now",
-        "A key that its member replaced is never used again. See whether `twinledger consortium"
-        " evidence list` has something against the key that replaced it.",
+        f"A key that its member replaced is never used again. See whether {Step.LIST_EVIDENCE} "
+        "has something against the key that replaced it.",
         STATE,
     ),
     Code.WITNESS_DISQUALIFIED: Entry(

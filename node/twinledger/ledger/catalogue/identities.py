@@ -2,6 +2,7 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import EXISTS, INVALID, MISSING, STATE, UNKNOWN_CALLER, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 IDENTITIES: dict[Code, Entry] = {
     Code.IDENTITY_EXISTS: Entry(
@@ -16,7 +17,7 @@ IDENTITIES: dict[Code, Entry] = {
     ),
     Code.MEMBER_NOT_FOUND: Entry(
         "The consortium has no such member",
-        "Check the name; `consortium show` lists the members.",
+        f"Check the name; {Step.SHOW_CONSORTIUM} lists the members.",
         MISSING,
     ),
     Code.BAD_IDENTITY: Entry(
@@ -27,7 +28,7 @@ IDENTITIES: dict[Code, Entry] = {
     ),
     Code.BAD_KEY: Entry(
         "This is not a valid public key (Ed25519)",
-        "Give the public key exactly as `twinledger keygen` shows it.",
+        f"Give the public key exactly as {Step.MAKE_KEY} shows it.",
         INVALID,
     ),
     Code.BAD_ROLE: Entry(

@@ -13,6 +13,7 @@ from twinledger.ledger.catalogue.entry import (
     UNKNOWN_CALLER,
     Entry,
 )
+from twinledger.ledger.catalogue.steps import Step
 
 NODE: dict[Code, Entry] = {
     Code.PEER_UNKNOWN: Entry(
@@ -27,23 +28,24 @@ NODE: dict[Code, Entry] = {
     ),
     Code.PEER_REGRESSED: Entry(
         "The other node has lost data it had confirmed: its disk was wiped or rolled back",
-        "It must not take part any more: stop it, and have its member join with a new node id.",
+        "It must not take part any more: stop it, and have its member replace it "
+        "(docs/operations/replace.md).",
         DENIED,
     ),
     Code.PEER_CERTIFICATE: Entry(
         "The other node's TLS certificate is not that of the node it claims to be",
-        "Compare the node's certificate with the one on the ledger; `node rotate-key` records a"
-        " new one.",
+        f"Compare the node's certificate with the one on the ledger; {Step.ROTATE_CERTIFICATE} "
+        "records a new one.",
         UNKNOWN_CALLER,
     ),
     Code.SHUT_OUT: Entry(
         "The operator of that node has blocked all messages from this member",
-        "Ask its member why. Only its operator can undo it: `node shut-out --undo`.",
+        f"Ask its member why. Only its operator can undo it: {Step.UNDO_SHUT_OUT}.",
         DENIED,
     ),
     Code.NOT_LEADING: Entry(
         "This node is not the leader, the one that puts changes in order",
-        "Ask the node that leads; `node status` names it.",
+        f"Ask the node that leads; {Step.NODE_STATUS} names it.",
         STATE,
     ),
     Code.TRANSFER_FAILED: Entry(
@@ -55,7 +57,8 @@ NODE: dict[Code, Entry] = {
     ),
     Code.DATA_DAMAGED: Entry(
         "The node's data is damaged",
-        "Do not start it on this data: keep the folder for inquiry and rejoin with an empty one.",
+        "Do not start it on this data: keep the folder for inspection, and replace the node "
+        "(docs/operations/replace.md).",
         LOST,
     ),
     Code.DIVERGED: Entry(
@@ -140,7 +143,7 @@ NODE: dict[Code, Entry] = {
     ),
     Code.GENESIS_NOT_SIGNED: Entry(
         "The genesis file lacks the signature of a member",
-        "Let an admin of that member run `twinledger genesis sign`, and use the file it leaves.",
+        f"Let an admin of that member run {Step.SIGN_GENESIS}, and use the file it leaves.",
         STATE,
     ),
     Code.GENESIS_SIGNED_TWICE: Entry(
@@ -155,7 +158,7 @@ NODE: dict[Code, Entry] = {
     ),
     Code.GENESIS_SEALED: Entry(
         "The genesis file is signed, so nothing can be added to it",
-        "Begin a new file with `twinledger genesis create`, add every member, then sign.",
+        f"Begin a new file with {Step.CREATE_GENESIS}, add every member, then sign.",
         STATE,
     ),
     Code.KEY_EXPOSED: Entry(
@@ -171,7 +174,7 @@ NODE: dict[Code, Entry] = {
     ),
     Code.KEY_MISMATCH: Entry(
         "The node's keys are not the ones that the ledger has for it",
-        "Restore the keys that the ledger has for it; if lost: node rotate-key --witness --log.",
+        f"Restore the keys that the ledger has for it; if lost: {Step.ROTATE_SIGNING_KEYS}.",
         STATE,
     ),
     Code.ADDRESS_IN_USE: Entry(

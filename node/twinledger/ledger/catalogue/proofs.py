@@ -2,6 +2,7 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import INVALID, MISSING, STATE, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 PROOFS: dict[Code, Entry] = {
     Code.PROOF_INVALID: Entry(
@@ -116,7 +117,7 @@ PROOFS: dict[Code, Entry] = {
     ),
     Code.TRANSACTION_NOT_FOUND: Entry(
         "This node has no record of the transaction",
-        "Check the id; ask `twinledger tx status` whether it is still pending.",
+        f"Check the id; ask {Step.ASK_OUTCOME} whether it is still pending.",
         MISSING,
     ),
     Code.HEAD_ROLLED_BACK: Entry(

@@ -2,6 +2,7 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import INVALID, MISSING, RANGE, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 READING: dict[Code, Entry] = {
     Code.BLOCK_NOT_FOUND: Entry(
@@ -17,7 +18,7 @@ READING: dict[Code, Entry] = {
     ),
     Code.EVIDENCE_NOT_FOUND: Entry(
         "The node has no evidence against this signer",
-        "See `twinledger consortium evidence list`, or ask another node.",
+        f"See {Step.LIST_EVIDENCE}, or ask another node.",
         MISSING,
     ),
     Code.BAD_REQUEST: Entry(

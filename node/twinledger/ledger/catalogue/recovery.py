@@ -2,18 +2,18 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, STATE, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 RECOVERY: dict[Code, Entry] = {
     Code.STATEMENT_INVALID: Entry(
         "The surviving node's statement is damaged, was altered, or is not from the node that it"
         " names",
-        "Make it again on that node: `twinledger consortium recover statement`.",
+        f"Make it again on that node: {Step.WRITE_STATEMENT}.",
         INVALID,
     ),
     Code.RECOVERY_INVALID: Entry(
         "The recovery file is damaged, was altered, or its parts do not belong together",
-        "Get it again from whoever drafted it, or draft it again: `twinledger consortium recover"
-        " draft`.",
+        f"Get it again from whoever drafted it, or draft it again: {Step.DRAFT_RECOVERY}.",
         INVALID,
     ),
     Code.RECOVERY_SIGNER: Entry(
@@ -25,15 +25,15 @@ RECOVERY: dict[Code, Entry] = {
     ),
     Code.RECOVERY_QUORUM: Entry(
         "Too few members support the recovery",
-        "Find more members who sign and bring a node: it takes as many as must sign the ledger."
-        " If not so many are left, this ledger cannot go on: begin a new one with `twinledger"
-        " genesis create`.",
+        "Find more members who sign and bring a node: it takes as many as must sign the ledger. "
+        "If not so many are left, this ledger cannot go on: begin a new one with "
+        f"{Step.CREATE_GENESIS}.",
         STATE,
     ),
     Code.RECOVERY_SEALED: Entry(
         "The recovery was signed, and nothing can be added to it any more",
-        "If it is complete, apply the same file everywhere: `twinledger consortium recover"
-        " apply`. To add to an incomplete one, draft it again.",
+        f"If it is complete, apply the same file everywhere: {Step.APPLY_RECOVERY}. To add to an "
+        "incomplete one, draft it again.",
         STATE,
     ),
     Code.RECOVERY_OTHER_HISTORY: Entry(

@@ -2,6 +2,7 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import EXISTS, FULL, INVALID, STATE, UNKNOWN_CALLER, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 TRANSACTION: dict[Code, Entry] = {
     Code.MALFORMED: Entry(
@@ -53,9 +54,9 @@ TRANSACTION: dict[Code, Entry] = {
     ),
     Code.BAD_SIGNATURE: Entry(
         "A signature of an author or of a new key is not valid",
-        "Sign again, and change nothing afterwards; docs/formats says exactly what a program must"
-        " sign. A new key of an admin or a node needs a signature of its own: the key proof that"
-        " `twinledger keygen` shows.",
+        "Sign again, and change nothing afterwards; docs/formats says exactly what a program "
+        "must sign. A new key of an admin or a node needs a signature of its own: the key proof "
+        f"that {Step.MAKE_KEY} shows.",
         UNKNOWN_CALLER,
     ),
     Code.UNKNOWN_SUITE: Entry(

@@ -2,6 +2,7 @@
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, MISSING, STATE, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 TWINS: dict[Code, Entry] = {
     Code.TWIN_NOT_FOUND: Entry(
@@ -116,7 +117,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.ACCESS_DENIED: Entry(
         "This is not allowed",
-        "Sign as a permitted identity; `access explain` names the rule that decides.",
+        f"Sign as a permitted identity; {Step.EXPLAIN_ACCESS} names the rule that decides.",
         DENIED,
     ),
     Code.SIGN_OFF_MISSING: Entry(

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.nodes import witness_name
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.node.certifying.heads import Heads
 
 
@@ -36,7 +37,7 @@ def _liars(heads: Heads, consortium: Consortium) -> Iterator[str]:
         elif node.witness_key in convicted:
             yield (
                 f"The witness {name} signed two histories. Its key counts until somebody runs "
-                f"`twinledger consortium evidence submit {name}`."
+                f"{Step.SUBMIT_EVIDENCE.inline(witness=name)}."
             )
 
 
@@ -64,5 +65,5 @@ def _why_waiting(heads: Heads, consortium: Consortium) -> str:
         f"{max(gathering.size - 1, 0)} is certified. {gathering.witnesses.quorum} of "
         f"{len(gathering.witnesses.witnesses)} members must sign; silent: {silent}"
         + (f"; disqualified: {excluded}. " if excluded else ". ")
-        + "A member whose node is lost replaces it: `twinledger consortium replace-node`."
+        + "A member whose node is lost replaces it (docs/operations/replace.md)."
     )

@@ -6,6 +6,7 @@ delays identities that should become valid. No follower can prove this, but each
 
 from dataclasses import dataclass
 
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.node.monitoring.order_alarm import Leadership
 
 
@@ -52,6 +53,6 @@ class ClockAlarm:
         self._sentence = (
             f"{leadership[1]} leads and dates its blocks {lag_s:.0f} s back by this node's time:"
             " nothing expires in time. If this persists, call for another leader:"
-            " node transfer-leadership --call."
+            f" {Step.CALL_FOR_LEADER}."
         )
         return new

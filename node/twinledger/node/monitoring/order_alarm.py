@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.pool import Pending
 
@@ -55,7 +56,7 @@ class Alarm:
         return (
             f"{leader} leads and has not ordered a transaction that has been pending for"
             f" {self.wait} ({_short(self.pending)}){refuses}. If this persists, call for another"
-            " leader: node transfer-leadership --call."
+            f" leader: {Step.CALL_FOR_LEADER}."
         )
 
 

@@ -9,6 +9,7 @@ import logging
 from typing import Final
 
 from twinledger.consortium.nodes import Node
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import DAY_US
 
 _WARN_DAYS: Final = (30, 7, 1, 0)
@@ -34,8 +35,7 @@ def warning(record: Node, now_us: int) -> str:
     left = days_left(record, now_us)
     more = f"{left} more day{'s' if left > 1 else ''}"
     when = f"is valid for {more}" if left > 0 else "has expired"
-    renew = "Renew it: twinledger node rotate-key"
-    return f"The certificate of {record.node_id} {when}. {renew}."
+    return f"The certificate of {record.node_id} {when}. Renew it: {Step.ROTATE_CERTIFICATE}."
 
 
 class ValidityWatch:

@@ -1,0 +1,119 @@
+"""Every command that the program prints as advice.
+
+A printed command must work when it is pasted. So no message spells one out: it names a `Step` and
+gives the values that it knows. A word in capitals is a placeholder. The command line fills in the
+ones that the user's own command answers (``cli.shell.advice``); the reader chooses the rest.
+
+`--profile PROFILE` stands for the reader's own access to the ledger, and `--profile THEIR_PROFILE`
+for that of somebody else. Each step is run by a test, as printed; a new one needs such a test too.
+"""
+
+import os
+import re
+import shlex
+from enum import Enum, unique
+from typing import Final
+
+PROGRAM: Final = "twinledger"
+PLACEHOLDER: Final = re.compile(r"\b[A-Z][A-Z_]+\b")
+INLINE: Final = re.compile(rf"`({PROGRAM} [^`]+)`")
+_WORD: Final = re.compile(r"(?:'[^']*'|[^\s`'])+")
+
+_JOIN_INIT: Final = (
+    "consortium join init NEW_FOLDER --member MEMBER --node NEW_NODE"
+    " --peer-address PEER_ADDRESS --client-address CLIENT_ADDRESS"
+)
+
+
+@unique
+class Step(Enum):
+    """A command with placeholders. Within an f-string it is the whole command in backticks."""
+
+    START_DEVNET = "devnet up --dir DEVNET"
+    RESTART_DEVNET_NODE = "devnet restart NODE --dir DEVNET"
+
+    MAKE_KEY = "keygen NEW_IDENTITY --out KEY_FILE"
+    LIST_IDENTITIES = "identity list --profile PROFILE"
+    EXPLAIN_ACCESS = "access explain IDENTITY TWIN --profile PROFILE"
+
+    ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"
+    PROVE_TRANSACTION = "tx prove TRANSACTION_ID --out PROOF_FILE --profile PROFILE"
+    VERIFY = "verify PROOF_FILE --chain-id CHAIN_ID"
+    VERIFY_FROM_HEAD = "verify PROOF_FILE --trusted-head HEAD_FILE"
+
+    MAKE_JOIN_FILE = _JOIN_INIT
+    CREATE_GENESIS = "genesis create GENESIS_FILE --name NAME"
+    ADD_FOUNDER = "genesis add GENESIS_FILE JOIN_FILE"
+    SIGN_GENESIS = "genesis sign GENESIS_FILE --identity ADMIN_KEY"
+
+    SHOW_CONSORTIUM = "consortium show --profile PROFILE"
+    LIST_PROPOSALS = "consortium proposals --profile PROFILE"
+    PLAN = "consortium plan CHANGE --profile PROFILE"
+    VOTE = "consortium vote NUMBER --approve --profile THEIR_PROFILE"
+    LIST_EVIDENCE = "consortium evidence list --profile PROFILE"
+    SUBMIT_EVIDENCE = "consortium evidence submit WITNESS --profile PROFILE"
+
+    MAKE_REPLACEMENT = f"{_JOIN_INIT} --identity ADMIN_KEY"
+    REPLACE_NODE = "consortium replace-node OLD_NODE JOIN_FILE --profile PROFILE"
+    WRITE_PEERS = "consortium profile PEERS_FILE --profile PROFILE"
+    INIT_FOUNDING_NODE = "node init --id NODE_ID --genesis GENESIS_FILE --dir FOLDER"
+    INIT_JOINING_NODE = f"{INIT_FOUNDING_NODE} --join JOIN_FILE"
+    RUN_NODE = "node run --config NODE_TOML"
+    RUN_JOINING_NODE = f"{RUN_NODE} --peers PEERS_FILE"
+
+    WRITE_STATEMENT = "consortium recover statement --config NODE_TOML --out STATEMENT_FILE"
+    DRAFT_RECOVERY = (
+        "consortium recover draft RECOVERY_FILE --config NODE_TOML --statement STATEMENT_FILE"
+        " --join JOIN_FILE"
+    )
+    APPLY_RECOVERY = (
+        "consortium recover apply RECOVERY_FILE --dir NEW_FOLDER --genesis GENESIS_FILE"
+        " --data DATA_FOLDER"
+    )
+
+    NODE_STATUS = "node status --node NODE --profile PROFILE"
+    AUDIT = "node audit DATA_FOLDER"
+    UNDO_DRAIN = "node drain --undo --node NODE --profile PROFILE"
+    UNDO_SHUT_OUT = "node shut-out MEMBER --undo --node THEIR_NODE --profile THEIR_PROFILE"
+    CALL_FOR_LEADER = "node transfer-leadership --call --node NODE --profile PROFILE"
+    ROTATE_CERTIFICATE = "node rotate-key --config NODE_TOML --profile PROFILE"
+    ROTATE_SIGNING_KEYS = "node rotate-key --witness --log --config NODE_TOML --profile PROFILE"
+
+    @property
+    def placeholders(self) -> list[str]:
+        """The words that stand for values."""
+        return PLACEHOLDER.findall(self.value)
+
+    def command(self, **values: object) -> str:
+        """Returns the command, quoted for a shell; `node="a"` fills in the placeholder NODE.
+
+        Raises:
+            KeyError: the step has no such placeholder.
+        """
+        texts = {name.upper(): _text(value) for name, value in values.items()}
+        if unknown := texts.keys() - self.placeholders:
+            raise KeyError(f"{self.name} has no placeholder {', '.join(sorted(unknown))}")
+        return shlex.join([PROGRAM, *(texts.get(word, word) for word in self.value.split())])
+
+    def inline(self, **values: object) -> str:
+        """Returns the command in backticks, which mark its ends within a sentence."""
+        return f"`{self.command(**values)}`"
+
+    def __str__(self) -> str:
+        return self.inline()
+
+
+def fill_in(text: str, **values: object) -> str:
+    """Fills in placeholders of the commands in a text; those whose value is None stay."""
+    texts = {name.upper(): _text(value) for name, value in values.items() if value is not None}
+
+    def filled(word: re.Match[str]) -> str:
+        return shlex.quote(texts[word[0]]) if word[0] in texts else word[0]
+
+    return INLINE.sub(lambda command: _WORD.sub(filled, command[0]), text)
+
+
+def _text(value: object) -> str:
+    """Returns a value as an argument; a file's name must not look like an option."""
+    text = str(value)
+    return f"./{text}" if isinstance(value, os.PathLike) and text.startswith("-") else text
