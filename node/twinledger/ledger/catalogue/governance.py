@@ -23,7 +23,7 @@ GOVERNANCE: dict[Code, Entry] = {
     ),
     Code.GROUND_MOVED: Entry(
         "The consortium has changed since the plan was made",
-        f"Make the plan again with {Step.PLAN}, look at it, and propose that.",
+        f"See what it is like now with {Step.SHOW_CONSORTIUM}, then propose the change again.",
         STATE,
     ),
     Code.QUORUM_IMPOSSIBLE: Entry(

@@ -48,7 +48,6 @@ class Step(Enum):
 
     SHOW_CONSORTIUM = "consortium show --profile PROFILE"
     LIST_PROPOSALS = "consortium proposals --profile PROFILE"
-    PLAN = "consortium plan CHANGE --profile PROFILE"
     VOTE = "consortium vote NUMBER --approve --profile THEIR_PROFILE"
     LIST_EVIDENCE = "consortium evidence list --profile PROFILE"
     SUBMIT_EVIDENCE = "consortium evidence submit WITNESS --profile PROFILE"
