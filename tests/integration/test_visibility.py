@@ -219,3 +219,24 @@ def test_a_transactions_status_is_disclosed_to_its_signers_member_and_auditors(w
     request = ledger_service_pb2.GetTransactionRequest(transaction_id=status.transaction_id)
     own = LedgerServiceStub(world.node.channel_as(world.device))
     assert own.GetTransaction(request, timeout=60).status.receipt == status.receipt
+
+
+def test_the_detail_of_a_rejection_reaches_its_author_and_admins_only(world: World):
+    other = Signer(IdentityName("utility/relay"), SigningKey.generate())
+    world.commit(create("why"), admit(other.identity, other.key.public_key, Role.DEVICE))
+    stale = update("why", set_("flow", 1), expected=7)
+    raw = world.node.transaction(stale, signers=[world.device])
+    submit = ledger_service_pb2.SubmitRequest(
+        transaction=raw, wait_for=ledger_service_pb2.WAIT_FOR_COMMITTED
+    )
+    detail = "why is at version 1, not the expected 7"
+    for channel, expected in (
+        (world.node.channel_as(world.device), detail),
+        (world.node.channel, detail),
+        (world.node.channel_as(other), ""),
+    ):
+        stub = LedgerServiceStub(channel)
+        status = stub.Submit(submit, timeout=60).status
+        later = ledger_service_pb2.GetTransactionRequest(transaction_id=status.transaction_id)
+        assert (status.receipt.code, status.receipt.detail) == ("VERSION_MISMATCH", expected)
+        assert stub.GetTransaction(later, timeout=60).status.receipt == status.receipt

@@ -34,5 +34,6 @@ def count_own_change(state: StateDraft, member: MemberName, time_us: int) -> Non
     if day != today:
         count = 0
     if count >= CHANGES_A_DAY:
-        raise LedgerError(Code.TOO_MANY_CHANGES, f"{member} made {count} changes today")
+        detail = f"{member} has made {count} changes today (UTC); the limit is {CHANGES_A_DAY}"
+        raise LedgerError(Code.TOO_MANY_CHANGES, detail)
     state.put(key, _COUNTED.encode(count + 1, today))

@@ -12,10 +12,17 @@ from twinledger.execution.overlay import Overlay
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Consumed, Fault, Update
 from twinledger.execution.transaction import Transaction
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, printable
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import NOT_CONSUMED, Event, Outcome, Receipt, Refusal
+from twinledger.ledger.receipt import (
+    DETAIL_LENGTH_MAX,
+    NOT_CONSUMED,
+    Event,
+    Outcome,
+    Receipt,
+    Refusal,
+)
 from twinledger.ledger.transaction import TransactionId
 
 
@@ -81,9 +88,11 @@ class BlockJudge:
         """Applies all operations or none: they work on an overlay that is dropped if one fails."""
         draft = Overlay(self.draft)
         events: list[Event] = []
-        refusal = self._state.attempt(self._apply, draft, index, transaction, authors, events)
-        if refusal is not None:
-            self._refused(index, transaction.id, refusal, len(events))
+        error = self._state.attempt(self._apply, draft, index, transaction, authors, events)
+        if error is not None:
+            self.note_fault(transaction.id, error)
+            author, detail = authors[0].identity, printable(error.detail, DETAIL_LENGTH_MAX)
+            self.refusals.append(Refusal(index, error.code.value, len(events), author, detail))
             return Receipt(transaction.id, Outcome.REJECTED, ())
         self.draft.merge(draft)
         self.updates += _updates(index, events)
@@ -117,14 +126,10 @@ class BlockJudge:
             authors_may_differ = kind.may_end_keys
 
     def _not_consumed(self, index: int, transaction_id: bytes, error: LedgerError) -> Receipt:
-        self._refused(index, transaction_id, error, None)
-        return NOT_CONSUMED
-
-    def _refused(
-        self, index: int, transaction_id: bytes, error: LedgerError, failed_operation: int | None
-    ) -> None:
+        """Records the code alone: a leader can fill a block with tiny transactions that fail."""
         self.note_fault(transaction_id, error)
-        self.refusals.append(Refusal(index, error.code.value, failed_operation))
+        self.refusals.append(Refusal(index, error.code.value, None))
+        return NOT_CONSUMED
 
     def note_fault(self, transaction_id: bytes, error: LedgerError) -> None:
         """Records a refusal for the node's log if this program did not foresee it."""

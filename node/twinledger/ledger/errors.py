@@ -7,10 +7,12 @@ means and what to do about it.
 
 from __future__ import annotations
 
+import json
+
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.codes import Code
 
-__all__ = ["Code", "LedgerError", "invariant", "summary_of"]
+__all__ = ["Code", "LedgerError", "invariant", "printable", "summary_of"]
 
 
 class LedgerError(Exception):
@@ -51,6 +53,19 @@ class LedgerError(Exception):
 def summary_of(error: BaseException) -> str:
     """Returns the text of any exception, without advice that is meant for another reader."""
     return error.summary if isinstance(error, LedgerError) else str(error)
+
+
+def printable(text: str, length_max: int | None = None) -> str:
+    """Returns untrusted text on one line that cannot control a terminal.
+
+    Characters that do not print are escaped as in JSON. A result longer than `length_max` is cut
+    to that length, and ends in three dots.
+    """
+    if length_max is not None:
+        text = text[: length_max + 1]
+    if not text.isprintable():
+        text = "".join(each if each.isprintable() else json.dumps(each)[1:-1] for each in text)
+    return text if length_max is None or len(text) <= length_max else f"{text[: length_max - 3]}..."
 
 
 def invariant(condition: object, message: str) -> None:

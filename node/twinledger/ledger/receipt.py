@@ -13,11 +13,13 @@ from enum import StrEnum
 from typing import Any, Final, cast
 
 from twinledger.ledger.canonical import CanonicalValue, decode, encode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, printable
 
 FORMAT = 1
 NO_OPERATION = -1
 """The stored operation number of a refusal in which no operation failed."""
+DETAIL_LENGTH_MAX: Final = 400
+"""The most characters in the detail of a refusal."""
 
 
 class Outcome(StrEnum):
@@ -132,11 +134,16 @@ class Refusal:
         index: The transaction's position in the block.
         code: The code of the error.
         failed_operation: The operation that failed, from 0; None if no operation failed.
+        author: The first author, if an operation failed; else empty.
+        detail: The particulars of that failure, for a person. They contain only what `author` may
+            read, so they are not for others, except those who may read everything.
     """
 
     index: int
     code: str
     failed_operation: int | None
+    author: str = ""
+    detail: str = ""
 
 
 def encode_refusals(refusals: Iterable[Refusal]) -> bytes:
@@ -147,6 +154,8 @@ def encode_refusals(refusals: Iterable[Refusal]) -> bytes:
                 each.index,
                 each.code,
                 NO_OPERATION if each.failed_operation is None else each.failed_operation,
+                each.author,
+                each.detail,
             ]
             for each in refusals
         ]
@@ -166,14 +175,16 @@ def decode_refusals(raw: bytes) -> tuple[Refusal, ...]:
 
 
 def _decode_refusal(item: CanonicalValue) -> Refusal:
-    if _kinds(item) != [int, str, int]:
+    if _kinds(item) != [int, str, int, str, str]:
         raise LedgerError(Code.MALFORMED, "a refusal is malformed")
-    index, code, failed = cast("list[Any]", item)
+    index, code, failed, author, detail = cast("list[Any]", item)
     # It may come from another node's snapshot, and no hash vouches for it.
     possible = index in _POSITIONS and (failed == NO_OPERATION or failed in _POSITIONS)
     if not possible or not _CODE.fullmatch(code):
         raise LedgerError(Code.MALFORMED, "a refusal has an invalid position or code")
-    return Refusal(index, code, None if failed == NO_OPERATION else failed)
+    if any(text != printable(text, DETAIL_LENGTH_MAX) for text in (author, detail)):
+        raise LedgerError(Code.MALFORMED, "a refusal has text that is too long or does not print")
+    return Refusal(index, code, None if failed == NO_OPERATION else failed, author, detail)
 
 
 def _decode_event(event: CanonicalValue) -> Event:

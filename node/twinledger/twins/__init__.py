@@ -6,5 +6,6 @@ clock, checks signatures, or decides which operations belong together.
 Read in this order: ``records`` and ``state_keys`` (a twin in the state), ``reading``, ``tree`` and
 ``tree_proof`` (a twin's Merkle tree), ``state_kinds`` (the table of all kinds of state, the
 consortium's too), ``access_rules``, ``policy`` and ``access`` (access control), ``change`` and
-``history`` (the part that all updates share), ``tallies`` (derived counts) and ``operations/``.
+``history`` (the part that all updates share), ``tallies`` (derived counts), ``numbers`` (ints and
+doubles) and ``operations/``.
 """

@@ -16,14 +16,13 @@ and write. A transaction with several authors may do what any one of them may.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum
 from functools import lru_cache
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import (
@@ -36,7 +35,7 @@ from twinledger.twins.access_rules import (
     in_force,
     subjects_of,
 )
-from twinledger.twins.policy import NO_POLICY, Policy
+from twinledger.twins.policy import Policy
 
 KEEPERS = frozenset({Role.ADMIN, Role.OPERATOR})
 """The roles that may create their member's twins, and accept twins from another member."""
@@ -107,21 +106,6 @@ class Access:
                 return Decision(True, Ground.DEFAULT, rule)
         return _CLOSED
 
-    def require(
-        self, authors: Sequence[IdentityRecord], permission: Permission, paths: Iterable[str]
-    ) -> None:
-        """Checks that at each path some author has the permission, and all sign-offs are met.
-
-        Raises:
-            LedgerError: ACCESS_DENIED or SIGN_OFF_MISSING.
-        """
-        # Without a policy all paths are decided alike, by the default rules: this is the hot path.
-        for path in (WHOLE_TWIN,) if self.policy is NO_POLICY else paths:
-            if not any(self.decide(author, permission, path).allowed for author in authors):
-                raise LedgerError(Code.ACCESS_DENIED, _denied(permission, path))
-        for sign_off in self.sign_offs(permission, *paths):
-            require_signed(sign_off, authors)
-
     def sign_offs(self, permission: Permission, *paths: str) -> Iterator[SignOff]:
         """Yields every sign-off that applies at these paths; deeper ones add to those above."""
         for sign_off in self.policy.sign_offs_above(paths):
@@ -134,23 +118,6 @@ class Access:
         return any(
             self.decide(caller, Permission.READ, path).allowed for path in (WHOLE_TWIN, *granted)
         )
-
-
-def require_signed(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> None:
-    """Raises SIGN_OFF_MISSING if too few of a sign-off's parties have signed."""
-    if not signed_enough(sign_off, authors):
-        parties = ", ".join(party.text for party in sign_off.parties)
-        raise LedgerError(Code.SIGN_OFF_MISSING, f"{sign_off.required} of {parties}")
-
-
-def require_keeper(authors: Iterable[IdentityRecord], member: MemberName) -> None:
-    """Checks that some author may create a member's twins or accept twins for it.
-
-    Raises:
-        LedgerError: ACCESS_DENIED.
-    """
-    if not any(author.role in KEEPERS and author.member == member for author in authors):
-        raise LedgerError(Code.ACCESS_DENIED, f"it needs an admin or operator of {member}")
 
 
 @lru_cache(maxsize=1024)
@@ -169,10 +136,6 @@ _DEFAULTS = (
     ("device", Permission.READ | Permission.WRITE),
 )
 _OWNER_ADMIN_KEEPS = Permission.ADMINISTER | Permission.READ
-
-
-def _denied(permission: Permission, path: str) -> str:
-    return f"{(permission.name or '').lower()} {path or 'the whole twin'}"
 
 
 def signed_enough(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> bool:

@@ -1,10 +1,9 @@
-"""The steps that all updates of a twin share: origin, version check, and the next version."""
+"""The steps that all updates of a twin share: the origin, and the next version."""
 
 from __future__ import annotations
 
 from twinledger.consortium.operations.kind import Context
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
@@ -22,14 +21,6 @@ def origin_of_write(context: Context, observed_at_us: int | None) -> Origin:
         context.height,
         context.transaction_index,
     )
-
-
-def check_version(twin: TwinRecord, expected: int | None) -> None:
-    """Raises VERSION_MISMATCH if a version is expected and the twin has another."""
-    if expected is not None and twin.version != expected:
-        raise LedgerError(
-            Code.VERSION_MISMATCH, f"{twin.twin_id} has {twin.version}, not {expected}"
-        )
 
 
 def store_update(

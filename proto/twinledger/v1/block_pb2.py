@@ -24,15 +24,15 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19twinledger/v1/block.proto\x12\rtwinledger.v1\"2\n\tBlockBody\x12\x0f\n\x07time_us\x18\x01 \x01(\x03\x12\x14\n\x0ctransactions\x18\x02 \x03(\x0c\"\x91\x01\n\x05\x42lock\x12\x0e\n\x06header\x18\x01 \x01(\x0c\x12&\n\x04kind\x18\x02 \x01(\x0e\x32\x18.twinledger.v1.EntryKind\x12\x14\n\x0ctransactions\x18\x03 \x03(\x0c\x12\x10\n\x08receipts\x18\x04 \x03(\x0c\x12(\n\x08refusals\x18\x05 \x03(\x0b\x32\x16.twinledger.v1.Refusal\"Z\n\x07Refusal\x12\r\n\x05index\x18\x01 \x01(\r\x12\x0c\n\x04\x63ode\x18\x02 \x01(\t\x12\x1d\n\x10\x66\x61iled_operation\x18\x03 \x01(\rH\x00\x88\x01\x01\x42\x13\n\x11_failed_operation\"\xd7\x01\n\x07Receipt\x12\x16\n\x0etransaction_id\x18\x01 \x01(\x0c\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07outcome\x18\x04 \x01(\t\x12\x1d\n\x10\x66\x61iled_operation\x18\x05 \x01(\rH\x00\x88\x01\x01\x12+\n\x06\x65vents\x18\x06 \x03(\x0b\x32\x1b.twinledger.v1.ReceiptEvent\x12\x15\n\rblock_time_us\x18\x07 \x01(\x03\x12\x0c\n\x04\x63ode\x18\x08 \x01(\tB\x13\n\x11_failed_operation\">\n\x0cReceiptEvent\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x04*[\n\tEntryKind\x12\x1a\n\x16\x45NTRY_KIND_UNSPECIFIED\x10\x00\x12\x14\n\x10\x45NTRY_KIND_BLOCK\x10\x01\x12\x1c\n\x18\x45NTRY_KIND_CONFIGURATION\x10\x02\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19twinledger/v1/block.proto\x12\rtwinledger.v1\"2\n\tBlockBody\x12\x0f\n\x07time_us\x18\x01 \x01(\x03\x12\x14\n\x0ctransactions\x18\x02 \x03(\x0c\"\x91\x01\n\x05\x42lock\x12\x0e\n\x06header\x18\x01 \x01(\x0c\x12&\n\x04kind\x18\x02 \x01(\x0e\x32\x18.twinledger.v1.EntryKind\x12\x14\n\x0ctransactions\x18\x03 \x03(\x0c\x12\x10\n\x08receipts\x18\x04 \x03(\x0c\x12(\n\x08refusals\x18\x05 \x03(\x0b\x32\x16.twinledger.v1.Refusal\"Z\n\x07Refusal\x12\r\n\x05index\x18\x01 \x01(\r\x12\x0c\n\x04\x63ode\x18\x02 \x01(\t\x12\x1d\n\x10\x66\x61iled_operation\x18\x03 \x01(\rH\x00\x88\x01\x01\x42\x13\n\x11_failed_operation\"\xe7\x01\n\x07Receipt\x12\x16\n\x0etransaction_id\x18\x01 \x01(\x0c\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07outcome\x18\x04 \x01(\t\x12\x1d\n\x10\x66\x61iled_operation\x18\x05 \x01(\rH\x00\x88\x01\x01\x12+\n\x06\x65vents\x18\x06 \x03(\x0b\x32\x1b.twinledger.v1.ReceiptEvent\x12\x15\n\rblock_time_us\x18\x07 \x01(\x03\x12\x0c\n\x04\x63ode\x18\x08 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\t \x01(\tB\x13\n\x11_failed_operation\">\n\x0cReceiptEvent\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x04*[\n\tEntryKind\x12\x1a\n\x16\x45NTRY_KIND_UNSPECIFIED\x10\x00\x12\x14\n\x10\x45NTRY_KIND_BLOCK\x10\x01\x12\x1c\n\x18\x45NTRY_KIND_CONFIGURATION\x10\x02\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.block_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_ENTRYKIND']._serialized_start=618
-  _globals['_ENTRYKIND']._serialized_end=709
+  _globals['_ENTRYKIND']._serialized_start=634
+  _globals['_ENTRYKIND']._serialized_end=725
   _globals['_BLOCKBODY']._serialized_start=44
   _globals['_BLOCKBODY']._serialized_end=94
   _globals['_BLOCK']._serialized_start=97
@@ -40,7 +40,7 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REFUSAL']._serialized_start=244
   _globals['_REFUSAL']._serialized_end=334
   _globals['_RECEIPT']._serialized_start=337
-  _globals['_RECEIPT']._serialized_end=552
-  _globals['_RECEIPTEVENT']._serialized_start=554
-  _globals['_RECEIPTEVENT']._serialized_end=616
+  _globals['_RECEIPT']._serialized_end=568
+  _globals['_RECEIPTEVENT']._serialized_start=570
+  _globals['_RECEIPTEVENT']._serialized_end=632
 # @@protoc_insertion_point(module_scope)

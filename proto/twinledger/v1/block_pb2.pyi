@@ -151,6 +151,7 @@ class Receipt(google.protobuf.message.Message):
     EVENTS_FIELD_NUMBER: builtins.int
     BLOCK_TIME_US_FIELD_NUMBER: builtins.int
     CODE_FIELD_NUMBER: builtins.int
+    DETAIL_FIELD_NUMBER: builtins.int
     transaction_id: builtins.bytes
     """The transaction's id, 32 bytes."""
     height: builtins.int
@@ -167,6 +168,10 @@ class Receipt(google.protobuf.message.Message):
     """The block's time; microseconds since 1970."""
     code: builtins.str
     """The code of the error that rejected it, see docs/errors; empty when it was committed."""
+    detail: builtins.str
+    """The particulars of that error, for a person; unproven, and at most 400 characters. Sent only to
+    the transaction's first author and to those who may read everything.
+    """
     @property
     def events(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ReceiptEvent]:
         """Its effects, one for each operation."""
@@ -182,9 +187,10 @@ class Receipt(google.protobuf.message.Message):
         events: collections.abc.Iterable[global___ReceiptEvent] | None = ...,
         block_time_us: builtins.int = ...,
         code: builtins.str = ...,
+        detail: builtins.str = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "failed_operation", b"failed_operation"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "block_time_us", b"block_time_us", "code", b"code", "events", b"events", "failed_operation", b"failed_operation", "height", b"height", "index", b"index", "outcome", b"outcome", "transaction_id", b"transaction_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "block_time_us", b"block_time_us", "code", b"code", "detail", b"detail", "events", b"events", "failed_operation", b"failed_operation", "height", b"height", "index", b"index", "outcome", b"outcome", "transaction_id", b"transaction_id"]) -> None: ...
     def WhichOneof(self, oneof_group: typing.Literal["_failed_operation", b"_failed_operation"]) -> typing.Literal["failed_operation"] | None: ...
 
 global___Receipt = Receipt

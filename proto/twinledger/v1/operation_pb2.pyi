@@ -300,11 +300,11 @@ class PropertyChange(google.protobuf.message.Message):
     """Deletes the property, which must exist. The flag must be true."""
     @property
     def set(self) -> twinledger.v1.value_pb2.Value:
-        """Sets the property to a value."""
+        """Sets the property to a value. An int over a double is stored as a double, if one equals it."""
 
     @property
     def increment(self) -> twinledger.v1.value_pb2.Value:
-        """Adds to an int or a double; the amount has the property's type. An absent property counts as 0."""
+        """Adds to a number. Two ints give an int, anything else a double. An absent property counts as 0."""
 
     def __init__(
         self,

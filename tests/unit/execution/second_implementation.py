@@ -853,6 +853,16 @@ def policy_text(lines: dict[str, list[str]]) -> str:
     return "\n".join(f"{key}={' '.join(words)}" for key, words in sorted(lines.items()))
 
 
+def sum_of(stored: Any, amount: Any) -> Any:
+    need(type(stored) in (int, float))
+    total = stored + amount
+    if type(stored) is not type(amount):
+        whole = stored if type(stored) is int else amount
+        need(int(float(whole)) == whole and -(2**53) < total < 2**53)
+    need(-(2**63) <= total < 2**63 if type(total) is int else isfinite(total))
+    return total
+
+
 def section_of(change: Any) -> str:
     return "desired" if change.section == 2 else "reported"
 
@@ -1125,10 +1135,10 @@ class Transaction:
                 need(not any(key[:at] in self.state for at in range(len(key)) if key[at] == "/"))
                 need(not any(other.startswith(f"{key}/") for other in self.state))
                 record["properties"] += 1
-            elif how == "increment":
-                need(type(old["value"]) is type(value))
-                value += old["value"]
-                need(isfinite(value))
+            if how == "increment":
+                value = sum_of(old["value"] if old else type(value)(), value)
+            elif old and (type(old["value"]), type(value)) == (float, int):
+                value = float(value) if int(float(value)) == value else value
             self.put(key, {"value": value} | self.origin(m, name))
         need(record["properties"] <= max(before, self.limits["max_properties"]))
 

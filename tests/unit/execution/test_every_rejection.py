@@ -97,7 +97,7 @@ OPERATIONS: dict[Code, Operation] = {
     Code.TWIN_RETIRED: retire("old"),
     Code.VERSION_MISMATCH: retire("pump", expected=9),
     Code.PATH_CONFLICT: update("pump", set_("x/y", 1)),
-    Code.WRONG_TYPE: update("pump", increment("x", 1.0)),
+    Code.WRONG_TYPE: update("pump", set_("x", "text"), increment("x", 1.0)),
     Code.PROPERTY_NOT_FOUND: update("pump", delete("y")),
     Code.TOO_MANY_PROPERTIES: update("pump", set_("y", 1)),
     Code.INCREMENT_OVERFLOW: update("pump", increment("x", 2**63 - 1)),
@@ -311,4 +311,6 @@ def test_every_rejection_can_be_triggered_and_changes_nothing(chain: Chain, code
     assert receipt.outcome == code
     assert receipt.failed_operation == (0 if executed(code) else None)
     assert chain.state.leaves == state
+    details = [refusal.detail for refusal in chain.newest.refusals if refusal.detail]
+    assert len(details) == executed(code)
     assert bool(chain.newest.consumed) == executed(code)

@@ -51,7 +51,7 @@ VALUES: Final[tuple[Any, ...]] = (
     {"a": 1, "b": [2]},
 )
 ODD_VALUES: Final[tuple[Any, ...]] = ([[[]]], {"": 1}, {"a": [[]]})
-AMOUNTS: Final[tuple[Any, ...]] = (1, 1, 2**63 - 1, 0.5, 1e308, "text")
+AMOUNTS: Final[tuple[Any, ...]] = (1, 1, 2**63 - 1, 0.5, -0.0, 2**53, 1e308, "text")
 
 
 def populated(chain: Chain) -> Chain:

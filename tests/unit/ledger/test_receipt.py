@@ -38,12 +38,14 @@ def test_a_receipt_does_not_say_why_a_transaction_was_refused(outcome: Outcome):
 
 
 def test_refusals_come_back():
-    refusals = (Refusal(0, "EXPIRED", None), Refusal(3, "VERSION_MISMATCH", 0))
+    refusals = (Refusal(0, "EXPIRED", None), Refusal(3, "TWIN_EXISTS", 0, "a/b", "pump"))
     assert decode_refusals(encode_refusals(refusals)) == refusals
     assert decode_refusals(encode_refusals(())) == ()
 
 
-@pytest.mark.parametrize("value", [None, [[1, "EXPIRED"]], [[True, "EXPIRED", -1]], [3], {}])
+@pytest.mark.parametrize(
+    "value", [None, [[1, "EXPIRED"]], [[True, "EXPIRED", -1, "", ""]], [3], {}]
+)
 def test_malformed_refusals_are_refused(value: Any):
     with refused(Code.MALFORMED):
         decode_refusals(encode(value))
@@ -54,7 +56,14 @@ def test_malformed_refusals_are_refused(value: Any):
 )
 def test_a_refusal_that_could_not_be_sent_on_is_refused(value: Any):
     with refused(Code.MALFORMED):
-        decode_refusals(encode([value]))
+        decode_refusals(encode([[*value, "", ""]]))
+
+
+@pytest.mark.parametrize("text", ["\x1b[2J", "two\nlines", "x" * 401])
+def test_a_refusal_with_hostile_text_is_refused(text: str):
+    for texts in ([text, ""], ["", text]):
+        with refused(Code.MALFORMED):
+            decode_refusals(encode([[0, "TWIN_EXISTS", 0, *texts]]))
 
 
 @pytest.mark.parametrize("kind", EventKind)

@@ -106,6 +106,7 @@ def status(transaction_id: str, as_json: bool, connection: Connection) -> None:
             ("stage", state.stage),
             ("outcome", outcome_text(receipt.outcome, receipt.code) if receipt else None),
             ("position", receipt.cursor if receipt else None),
+            *([("reason", f"{receipt.detail} (not proven)")] if receipt and receipt.detail else []),
         ]
     )
     for event in receipt.events if receipt else ():

@@ -91,7 +91,7 @@ twinledger twin set pump-7 --increment starts=1 --delete note --desired flow=15.
     "--increment",
     multiple=True,
     metavar="PATH=AMOUNT",
-    help="Add to an int (1) or a double (1.0).",
+    help="Add to a number; an absent property counts as 0.",
 )
 @expected_version_option
 @_OBSERVED

@@ -24,7 +24,7 @@ from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, printable
 from twinledger.v1 import ledger_service_pb2
 
 Answer = TypeVar("Answer")
@@ -101,6 +101,9 @@ _AUTHENTICATION_FAILURES: Final = frozenset(
 _NEVER_SENT: Final = ("failed to connect to all addresses", "DNS resolution failed")
 """The prefixes of gRPC's messages for a call without a connection. If gRPC changes them, such a
 node counts as one that may have accepted the request."""
+
+_MESSAGE_LENGTH_MAX: Final = 2000
+"""How much of the text in a node's error is kept."""
 
 _RETRY_AFTER_US_MAX: Final = 5_000_000
 """The longest delay that an honest node requests (for DISK_LOW); more is meant to stall us."""
@@ -221,7 +224,9 @@ def from_rpc(error: grpc.aio.AioRpcError, address: str) -> LedgerError:
             info = error_details_pb2.ErrorInfo()
             if detail.Unpack(info) and info.domain == DOMAIN:
                 return _from_info(info, status)
-    description = f"{address}: {error.details() or error.code().name}"
+    description = printable(
+        f"{address}: {error.details() or error.code().name}", _MESSAGE_LENGTH_MAX
+    )
     if (error.details() or "").startswith(_NEVER_SENT):
         return NotReached(Code.CONNECTION_LOST, description)
     if error.code() in _CONNECTION_STATUSES:
@@ -265,9 +270,11 @@ def _from_info(info: error_details_pb2.ErrorInfo, status: status_pb2.Status | No
 
 def _build(code: str, message: str, retry_after_us: int) -> LedgerError:
     retry_after_us = min(max(0, retry_after_us), _RETRY_AFTER_US_MAX)
+    message = printable(message, _MESSAGE_LENGTH_MAX)
     if code not in Code.__members__:
         # A newer node may know reasons that this client does not.
-        return LedgerError(Code.INTERNAL, f"unknown code {code}: {message}", retry_after_us)
+        detail = printable(f"unknown code {code}: {message}", _MESSAGE_LENGTH_MAX)
+        return LedgerError(Code.INTERNAL, detail, retry_after_us)
     # Strip the code's sentence, because LedgerError prepends it again.
     sentence = CATALOGUE[Code(code)].sentence
     detail = message.removeprefix(sentence).removeprefix(": ").removesuffix(".")

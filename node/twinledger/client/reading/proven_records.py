@@ -124,8 +124,8 @@ def block_of(claim: BlockClaim) -> Block:
 def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None:
     """Checks a receipt that a node reported against the claim that proves it.
 
-    The index, the code and the failed operation come from the node. A committed transaction has
-    neither of the last two.
+    The index and the reason (code, failed operation, detail) come from the node. A committed
+    transaction has no reason.
 
     Raises:
         LedgerError: ANSWER_UNPROVEN if the claim proves another receipt.
@@ -141,6 +141,7 @@ def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None
         block_time_us=header.time_us,
         code=None if receipt.committed else reported.code,
         failed_operation=None if receipt.committed else reported.failed_operation,
+        detail=None if receipt.committed else reported.detail,
     )
     if proven != reported:
         raise LedgerError(Code.ANSWER_UNPROVEN, "the receipt does not match its proof")

@@ -6,9 +6,9 @@ from enum import StrEnum
 from typing import Any, Final
 
 from twinledger.client.wire import request
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, printable
 from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.receipt import Event, EventKind, Outcome
+from twinledger.ledger.receipt import DETAIL_LENGTH_MAX, Event, EventKind, Outcome
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 
@@ -66,6 +66,8 @@ class TransactionReceipt:
         code: The node's reason for the rejection, which no proof covers; None if not rejected.
         failed_operation: The index of the failed operation, according to the node; None if none
             failed.
+        detail: The particulars of the rejection, according to the node. None unless this client is
+            the transaction's first author or may read everything.
     """
 
     transaction_id: bytes
@@ -76,6 +78,7 @@ class TransactionReceipt:
     block_time_us: int
     code: str | None = None
     failed_operation: int | None = None
+    detail: str | None = None
 
     @property
     def cursor(self) -> Cursor:
@@ -106,7 +109,8 @@ class TransactionReceipt:
             outcome=outcome,
             events=events,
             block_time_us=message.block_time_us,
-            code=message.code or None,
+            code=printable(message.code, DETAIL_LENGTH_MAX) or None,
+            detail=printable(message.detail, DETAIL_LENGTH_MAX) or None,
             failed_operation=message.failed_operation
             if message.HasField("failed_operation")
             else None,

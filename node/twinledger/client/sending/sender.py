@@ -163,9 +163,9 @@ def receipt_of(status: TransactionStatus) -> TransactionReceipt:
 
 
 def _rejected(receipt: TransactionReceipt) -> Rejected:
-    location = f"block {receipt.height}, transaction {receipt.index}"
-    if receipt.failed_operation is not None:
-        location += f", operation {receipt.failed_operation}"
+    detail = receipt.detail or f"block {receipt.height}, transaction {receipt.index}"
+    if receipt.failed_operation:
+        detail += f" (operation {receipt.failed_operation}, counted from 0)"
     if receipt.code is None or receipt.code not in Code.__members__:
-        return Rejected(Code.INTERNAL, f"unknown code {receipt.code} in {location}", receipt)
-    return Rejected(Code(receipt.code), location, receipt)
+        return Rejected(Code.INTERNAL, f"unknown code {receipt.code}: {detail}", receipt)
+    return Rejected(Code(receipt.code), detail, receipt)

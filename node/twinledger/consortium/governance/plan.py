@@ -142,7 +142,7 @@ def plan(before: Consortium, protocol: Protocol, change: Change, height: int) ->
     else:
         after = _after(before, change)
         if after == before:
-            raise LedgerError(Code.NO_CHANGE)
+            raise LedgerError(Code.NO_CHANGE, "the proposal asks for what is in force already")
     return Plan(ground_of(before, protocol), change, before, after)
 
 

@@ -129,7 +129,7 @@ def vote(state: StateDraft, operation: Vote, context: Context) -> Event:
     if operation.plan != proposal.plan:
         raise LedgerError(Code.PLAN_CHANGED, f"proposal {proposal.number}")
     if member.name in proposal.votes:
-        raise LedgerError(Code.VOTED_TWICE, member.name)
+        raise LedgerError(Code.VOTED_TWICE, f"{member.name}, on proposal {proposal.number}")
     _check_ground(state, consortium, proposal.ground)
     votes = {**proposal.votes, member.name: operation.approve}
     decided = _decide(state, replace(proposal, votes=votes), consortium, context)
@@ -156,7 +156,8 @@ def withdraw(state: StateDraft, operation: Withdraw, context: Context) -> Event:
     _, member = context.voter(load_consortium(state))
     proposal = _load_open(state, operation.proposal)
     if proposal.proposing_member != member.name:
-        raise LedgerError(Code.NOT_THE_PROPOSER, f"it was {proposal.proposer}")
+        detail = f"proposal {proposal.number} was made by {proposal.proposer}"
+        raise LedgerError(Code.NOT_THE_PROPOSER, detail)
     _close(state, proposal, Status.WITHDRAWN, context)
     return Event(EventKind.PROPOSAL_WITHDRAWN, str(proposal.number), 0)
 
@@ -164,7 +165,7 @@ def withdraw(state: StateDraft, operation: Withdraw, context: Context) -> Event:
 def _load_open(state: StateDraft, number: int) -> Proposal:
     proposal = find_proposal(state, number)
     if proposal is None:
-        raise LedgerError(Code.PROPOSAL_NOT_FOUND, str(number))
+        raise LedgerError(Code.PROPOSAL_NOT_FOUND, f"proposal {number}")
     if proposal.status is not Status.OPEN:
         raise LedgerError(Code.PROPOSAL_CLOSED, f"proposal {number} is {proposal.status}")
     return proposal
@@ -172,7 +173,7 @@ def _load_open(state: StateDraft, number: int) -> Proposal:
 
 def _check_ground(state: StateDraft, consortium: Consortium, ground: bytes) -> None:
     if ground != ground_of(consortium, load_protocol(state)):
-        raise LedgerError(Code.GROUND_MOVED)
+        raise LedgerError(Code.GROUND_MOVED, "its members, rules, limits or protocol differ now")
 
 
 def _plan(state: StateDraft, proposal: Proposal, context: Context) -> Plan:

@@ -172,7 +172,7 @@ def rotate(state: StateDraft, operation: RotateKey, context: Context) -> Event:
         context.require_admin(names.member_of(operation.identity))
     previous = _load_unrevoked(state, operation.identity)
     if previous.public_key == operation.public_key:
-        raise LedgerError(Code.NO_CHANGE, operation.identity)
+        raise LedgerError(Code.NO_CHANGE, f"{operation.identity} has this key already")
     record = replace(previous, public_key=operation.public_key)
     if record.role is Role.ADMIN:
         _put_admin(state, record, operation.endorsement, context)
@@ -217,7 +217,8 @@ def _put_admin(
     count_own_change(state, member.name, context.time_us)
     others = tuple(each for each in member.admins if each.name != record.name)
     if len(others) >= ADMINS_MAX:
-        raise LedgerError(Code.TOO_MANY_ADMINS, f"{member.name} has {len(others)}")
+        detail = f"{member.name} would have {len(others) + 1} admins; the limit is {ADMINS_MAX}"
+        raise LedgerError(Code.TOO_MANY_ADMINS, detail)
     check_keys_unused(state, [record.public_key])
     admin = Admin(record.name, record.public_key)
     store_admin_endorsement(

@@ -97,7 +97,7 @@ class Context(NamedTuple):
             member = consortium.member(author.member)
             if author.role is Role.ADMIN and member is not None:
                 return author, member
-        raise LedgerError(Code.NOT_A_VOTER)
+        raise LedgerError(Code.NOT_A_VOTER, f"{self.authors[0].identity} is not an admin")
 
     def require_admin(self, member: MemberName) -> None:
         """Raises ACCESS_DENIED unless an author is an admin of this member."""

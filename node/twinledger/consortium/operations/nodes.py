@@ -107,7 +107,7 @@ def update_node(state: StateDraft, operation: UpdateNode, context: Context) -> E
         certificates=_certificates(previous, operation),
     )
     if after == previous:
-        raise LedgerError(Code.NO_CHANGE, previous.node_id)
+        raise LedgerError(Code.NO_CHANGE, f"the record of {previous.node_id} has these values")
     check_record(after)
     check_keys_unused(state, _differing(after, previous))
     if after.witness_key != previous.witness_key:
@@ -286,10 +286,12 @@ def _certificates(previous: Node, operation: UpdateNode) -> tuple[NodeCertificat
         ]
         if not named:
             digest = operation.remove_certificate.hex()
-            raise LedgerError(Code.BAD_CERTIFICATE, f"the record has none with SHA-256 {digest}")
+            detail = f"{previous.node_id} has none with SHA-256 {digest}"
+            raise LedgerError(Code.BAD_CERTIFICATE, detail)
         del certificates[named[0]]
     if not 1 <= len(certificates) <= CERTIFICATES_MAX:
-        raise LedgerError(Code.LAST_CERTIFICATE, previous.node_id)
+        detail = f"{previous.node_id} would have {len(certificates)} certificates"
+        raise LedgerError(Code.LAST_CERTIFICATE, detail)
     return tuple(certificates.values())
 
 

@@ -59,7 +59,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.WRONG_TYPE: Entry(
         "The value has another type than it must have here",
-        "Increment an int by an int and a double by a double.",
+        "Increment only numbers, and only by numbers.",
         STATE,
     ),
     Code.NOT_FINITE: Entry(
@@ -90,7 +90,7 @@ TWINS: dict[Code, Entry] = {
         STATE,
     ),
     Code.INCREMENT_OVERFLOW: Entry(
-        "The sum does not fit the property's type",
+        "The sum is too large to be stored without loss",
         "Set the property to a value that leaves room.",
         STATE,
     ),

@@ -60,7 +60,7 @@ class LedgerService:
             _, transaction_id, outcome = await outcomes.next()
         if isinstance(outcome, LedgerError):
             raise outcome
-        return pb.SubmitResponse(status=self._status(transaction_id, outcome))
+        return pb.SubmitResponse(status=self._status(caller, transaction_id, outcome))
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
     async def submit_batch(
@@ -74,7 +74,7 @@ class LedgerService:
             await self._submit(outcomes, request, 0, caller)
             async for _ in in_pieces(range(count)):
                 sequence, transaction_id, outcome = await outcomes.next()
-                results[sequence] = self._result(sequence, transaction_id, outcome)
+                results[sequence] = self._result(caller, sequence, transaction_id, outcome)
         return pb.SubmitBatchResponse(results=results)
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
@@ -87,7 +87,9 @@ class LedgerService:
             reader.add_done_callback(outcomes.wake)
             try:
                 while (results := await outcomes.batch(reader)) is not None:
-                    yield pb.SubmitStreamResponse(results=[self._result(*r) for r in results])
+                    yield pb.SubmitStreamResponse(
+                        results=[self._result(caller, *r) for r in results]
+                    )
                 await reader
             finally:
                 reader.cancel()
@@ -137,7 +139,7 @@ class LedgerService:
         status = settled(self.chain, [stored])[0] if isinstance(stored, Location) else stored
         if caller.record.role not in READ_ALL and not self._signed(transaction_id, caller):
             status = None  # its receipt names twins that the caller may not be allowed to see
-        return pb.GetTransactionResponse(status=self._status(transaction_id, status))
+        return pb.GetTransactionResponse(status=self._status(caller, transaction_id, status))
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     def get_block(self, request: pb.GetBlockRequest, _caller: Caller) -> pb.GetBlockResponse:
@@ -224,17 +226,23 @@ class LedgerService:
         return block_message(self.chain.block(height))
 
     def _result(
-        self, sequence: int, transaction_id: TransactionId, outcome: SubmissionStatus | LedgerError
+        self,
+        caller: Caller,
+        sequence: int,
+        transaction_id: TransactionId,
+        outcome: SubmissionStatus | LedgerError,
     ) -> pb.SubmitResult:
         """Returns the result of one of several submissions."""
         if isinstance(outcome, LedgerError):
             return pb.SubmitResult(sequence=sequence, error=error_message(outcome))
-        return pb.SubmitResult(sequence=sequence, status=self._status(transaction_id, outcome))
+        return pb.SubmitResult(
+            sequence=sequence, status=self._status(caller, transaction_id, outcome)
+        )
 
     def _status(
-        self, transaction_id: TransactionId, status: SubmissionStatus | None
+        self, caller: Caller, transaction_id: TransactionId, status: SubmissionStatus | None
     ) -> pb.TransactionStatus:
-        return status_message(transaction_id, status, self.feed.certified_height)
+        return status_message(transaction_id, status, self.feed.certified_height, caller.record)
 
 
 def _check_batch(transactions: Sequence[bytes]) -> None:

@@ -11,6 +11,7 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
+from twinledger.node.services.visibility import sees_detail
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.records import Origin, Property, Relationship, TwinRecord
 from twinledger.v1 import (
@@ -39,9 +40,12 @@ def error_message(error: LedgerError) -> ledger_service_pb2.Error:
 
 
 def status_message(
-    transaction_id: TransactionId, submitted: SubmissionStatus | None, certified_height: int
+    transaction_id: TransactionId,
+    submitted: SubmissionStatus | None,
+    certified_height: int,
+    reader: IdentityRecord,
 ) -> ledger_service_pb2.TransactionStatus:
-    """Renders a transaction's status. `submitted` is None if this node does not know it."""
+    """Renders a transaction's status for a reader. `submitted` is None if it is not known here."""
     status = ledger_service_pb2.TransactionStatus(transaction_id=transaction_id)
     match submitted:
         case None:
@@ -52,7 +56,7 @@ def status_message(
             status.stage = ledger_service_pb2.STAGE_EXPIRED
         case Settled():
             status.stage = _settled_stage(submitted, certified_height)
-            status.receipt.CopyFrom(_receipt_message(submitted))
+            status.receipt.CopyFrom(_receipt_message(submitted, reader))
     return status
 
 
@@ -64,7 +68,7 @@ def _settled_stage(settled: Settled, certified_height: int) -> ledger_service_pb
     return ledger_service_pb2.STAGE_COMMITTED
 
 
-def _receipt_message(settled: Settled) -> block_pb2.Receipt:
+def _receipt_message(settled: Settled, reader: IdentityRecord) -> block_pb2.Receipt:
     receipt, refusal = settled.receipt, settled.refusal
     return block_pb2.Receipt(
         transaction_id=receipt.transaction_id,
@@ -73,6 +77,7 @@ def _receipt_message(settled: Settled) -> block_pb2.Receipt:
         outcome=receipt.outcome,
         code=refusal.code if refusal else "",
         failed_operation=refusal.failed_operation if refusal else None,
+        detail=refusal.detail if refusal and sees_detail(reader, refusal) else "",
         events=[
             block_pb2.ReceiptEvent(kind=event.kind, subject=event.subject, version=event.version)
             for event in receipt.events

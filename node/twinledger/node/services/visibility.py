@@ -12,6 +12,7 @@ from typing import Self
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Refusal
 from twinledger.node.calls.authentication import Caller
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.access import READ_ALL, Access
@@ -135,6 +136,14 @@ class Visibility:
             twin = find_twin(self.state, twin_id)
             self._access[twin_id] = None if twin is None else self.access(twin)
         return self._access[twin_id]
+
+
+def sees_detail(reader: IdentityRecord, refusal: Refusal) -> bool:
+    """Returns whether an identity may read the detail of a refusal.
+
+    Having sent the transaction is not enough: anybody who has its bytes can send them again.
+    """
+    return reader.identity == refusal.author or reader.role in READ_ALL
 
 
 def _names_reader(text: str, reader: IdentityRecord) -> bool:

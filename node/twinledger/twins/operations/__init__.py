@@ -6,6 +6,6 @@ messages. Nothing here does I/O, reads a clock or imports execution, so the SDK 
 use the registry too.
 
 Read in this order: ``kind`` (what a kind must define, beyond ``consortium.operations.kind``),
-``lifecycle`` (create, update, retire), ``relationships``, ``policy`` (rules, sign-offs, transfer)
-and ``registry``.
+``guard`` (the checks before a change), ``lifecycle`` (create, update, retire), ``relationships``,
+``policy`` (rules, sign-offs, transfer) and ``registry``.
 """

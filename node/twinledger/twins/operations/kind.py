@@ -6,12 +6,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Protocol
 
-from twinledger.consortium.operations.kind import Context, M, OperationKind, V
+from twinledger.consortium.operations.kind import M, OperationKind, V
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import StateView
-from twinledger.twins.access import Access
-from twinledger.twins.policy import load_policy
-from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_kinds import StateKind
 
 
@@ -45,8 +41,3 @@ class TwinOperationKind(OperationKind[M, V]):
 def disclose_whole(message: M, _viewer: Viewer) -> M:
     """Discloses an operation to everybody who may see its twin."""
     return message
-
-
-def guard(state: StateView, twin: TwinRecord, context: Context) -> Access:
-    """Returns the access rules of a twin at the block's time."""
-    return Access(twin.owner, load_policy(state, twin.twin_id), context.time_us)

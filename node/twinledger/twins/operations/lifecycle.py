@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from twinledger.consortium.operations.kind import Context, optional
 from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue
+from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
@@ -19,11 +18,11 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.ledger.values import from_wire
-from twinledger.twins import state_keys, tallies
-from twinledger.twins.access import require_keeper
+from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission
-from twinledger.twins.change import check_version, origin_of_write, store_update
-from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole, guard
+from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.operations.guard import Guard, require_keeper
+from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
 from twinledger.twins.records import (
     TwinRecord,
@@ -64,6 +63,16 @@ class Change:
     kind: ChangeKind
     value: CanonicalValue
 
+    @property
+    def rule_path(self) -> str:
+        """Its path as access rules name it, with the section."""
+        return f"{self.section.value}/{self.path}"
+
+    @property
+    def label(self) -> str:
+        """Its property in an error: ``property flow`` or ``desired property flow``."""
+        return f"{'desired ' if self.section is Section.DESIRED else ''}property {self.path}"
+
 
 @dataclass(frozen=True, slots=True)
 class CreateTwin:
@@ -91,8 +100,8 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
         LedgerError: ACCESS_DENIED, TWIN_EXISTS, PATH_CONFLICT or TOO_MANY_PROPERTIES.
     """
     owner = context.first_member
-    require_keeper(context.authors, owner)
     twin_id = operation.twin_id
+    require_keeper(context.authors, owner, f"creating {twin_id}")
     if find_twin(state, twin_id) is not None:
         raise LedgerError(Code.TWIN_EXISTS, twin_id)
     unborn = TwinRecord(
@@ -107,7 +116,7 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
         property_root=EMPTY,
         property_height=0,
     )
-    count = _change_properties(unborn, operation, state, context)
+    count = _change_properties(Guard.of(state, unborn, context), operation, state, context)
     return store_update(state, unborn, context, EventKind.TWIN_CREATED, count)
 
 
@@ -143,10 +152,10 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
             TOO_MANY_PROPERTIES.
     """
     twin = load_active_twin(state, operation.twin_id)
-    paths = [f"{change.section.value}/{change.path}" for change in operation.changes]
-    guard(state, twin, context).require(context.authors, Permission.WRITE, paths)
-    check_version(twin, operation.expected_version)
-    count = _change_properties(twin, operation, state, context)
+    guard = Guard.of(state, twin, context)
+    paths = [change.rule_path for change in operation.changes]
+    guard.require(Permission.WRITE, paths, operation.expected_version)
+    count = _change_properties(guard, operation, state, context)
     return store_update(state, twin, context, EventKind.TWIN_UPDATED, count)
 
 
@@ -188,8 +197,8 @@ def retire(state: StateDraft, operation: RetireTwin, context: Context) -> Event:
             VERSION_MISMATCH.
     """
     twin = load_active_twin(state, operation.twin_id)
-    guard(state, twin, context).require(context.authors, Permission.TRANSFER, (WHOLE_TWIN,))
-    check_version(twin, operation.expected_version)
+    guard = Guard.of(state, twin, context)
+    guard.require(Permission.TRANSFER, (WHOLE_TWIN,), operation.expected_version)
     if operation.successor_id is not None:
         load_twin(state, operation.successor_id)
     ended = replace(twin, retired=True, successor_id=operation.successor_id)
@@ -219,24 +228,25 @@ def _read_amount(message: Any, limits: Limits) -> CanonicalValue:
 
 
 def _change_properties(
-    twin: TwinRecord, operation: CreateTwin | UpdateTwin, state: StateDraft, context: Context
+    guard: Guard, operation: CreateTwin | UpdateTwin, state: StateDraft, context: Context
 ) -> int:
     """Applies the changes and returns the twin's new number of properties.
 
     A twin that is over the limit because a vote lowered it may keep its properties, but not gain
     any.
     """
-    changes, observed_at_us = operation.changes, operation.observed_at_us
-    grown = _apply_changes(state, twin.twin_id, changes, context, observed_at_us)
-    count = twin.property_count + grown
-    if grown > 0 and count > context.limits.max_properties:
-        raise LedgerError(Code.TOO_MANY_PROPERTIES, f"at most {context.limits.max_properties}")
+    grown = _apply_changes(state, guard, operation.changes, context, operation.observed_at_us)
+    count, limit = guard.twin.property_count + grown, context.limits.max_properties
+    if grown > 0 and count > limit:
+        many = f"{count:,}" if guard.shows_twin(operation.changes[0].rule_path) else "too many"
+        detail = f"{operation.twin_id} would have {many} properties; the limit is {limit:,}"
+        raise LedgerError(Code.TOO_MANY_PROPERTIES, detail)
     return count
 
 
 def _apply_changes(
     state: StateDraft,
-    twin_id: TwinId,
+    guard: Guard,
     changes: Iterable[Change],
     context: Context,
     observed_at_us: int | None,
@@ -246,6 +256,7 @@ def _apply_changes(
     Raises:
         LedgerError: PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE or INCREMENT_OVERFLOW.
     """
+    twin_id = guard.twin.twin_id
     origin = origin_of_write(context, observed_at_us).encode()
     grown = 0
     for change in changes:
@@ -253,41 +264,58 @@ def _apply_changes(
         previous = state.get(key)
         if change.kind is ChangeKind.DELETE:
             if previous is None:
-                raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{twin_id} {change.path}")
+                raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{twin_id} has no {change.label}")
             state.delete(key)
             tallies.remove_property(state, key)
             grown -= 1
             continue
         if previous is None:
-            tallies.add_property(state, key)
+            _count_new_property(state, guard, change, key)
             grown += 1
         salt = leaf_salt(
             context.salt,
             context.operation_index,
             state_keys.property_leaf_key(change.section, change.path),
         )
-        state.put(key, encode_property(_new_value(change, previous), origin, salt))
+        state.put(key, encode_property(_new_value(twin_id, change, previous), origin, salt))
     return grown
 
 
-def _new_value(change: Change, previous: bytes | None) -> CanonicalValue:
-    if change.kind is ChangeKind.SET or previous is None:
-        return change.value  # an absent property counts as 0, so the sum is the amount
-    return _sum(property_number(previous), change)
+def _count_new_property(state: StateDraft, guard: Guard, change: Change, key: bytes) -> None:
+    """Counts a new property. A PATH_CONFLICT names the other one only to those who may read it."""
+    try:
+        tallies.add_property(state, key)
+    except LedgerError as error:
+        if error.code is not Code.PATH_CONFLICT:
+            raise
+        section, *segments = change.rule_path.split("/")
+        paths = ("/".join([section, *segments[: end + 1]]) for end in range(len(segments)))
+        neutral = f"another property lies above or below {change.path}"
+        conflict = error.detail if all(map(guard.shows, paths)) else neutral
+        raise LedgerError(error.code, f"in {guard.twin.twin_id}, {conflict}") from None
 
 
-def _sum(current: float | None, change: Change) -> CanonicalValue:
-    amount = change.value
-    if type(current) is int and type(amount) is int:
-        total = current + amount
-        if not INT_MIN <= total <= INT_MAX:
-            raise LedgerError(Code.INCREMENT_OVERFLOW, f"{change.path} has 64 bits")
-        return total
-    if type(current) is float and type(amount) is float:
-        if not math.isfinite(current + amount):
-            raise LedgerError(Code.INCREMENT_OVERFLOW, f"{change.path} is a double")
-        return current + amount
-    raise LedgerError(Code.WRONG_TYPE, f"{change.path} is no {type(amount).__name__}")
+def _new_value(twin_id: TwinId, change: Change, previous: bytes | None) -> CanonicalValue:
+    value = change.value
+    if change.kind is ChangeKind.INCREMENT:
+        return _sum(twin_id, change, previous)
+    if type(value) is int and previous is not None and type(property_number(previous)) is float:
+        double = numbers.as_double(value)
+        return value if double is None else double
+    return value
+
+
+def _sum(twin_id: TwinId, change: Change, previous: bytes | None) -> CanonicalValue:
+    """Returns the incremented value. An absent property counts as 0, of the amount's type."""
+    amount = cast("float", change.value)
+    current = type(amount)(0) if previous is None else property_number(previous)
+    if current is None:
+        raise LedgerError(Code.WRONG_TYPE, f"the {change.label} of {twin_id} is not a number")
+    total = numbers.add(current, amount)
+    if total is None:
+        detail = f"the {change.label} of {twin_id} cannot hold the result of adding {amount}"
+        raise LedgerError(Code.INCREMENT_OVERFLOW, detail)
+    return total
 
 
 def _changes_work(operation: CreateTwin | UpdateTwin, authors: int) -> int:

@@ -16,7 +16,6 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
-from twinledger.twins.access import Access, require_keeper, require_signed
 from twinledger.twins.access_rules import (
     WHOLE_TWIN,
     Effect,
@@ -30,8 +29,9 @@ from twinledger.twins.access_rules import (
     read_rule,
     read_sign_off,
 )
-from twinledger.twins.change import check_version, store_update
-from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole, guard
+from twinledger.twins.change import store_update
+from twinledger.twins.operations.guard import Guard, require_keeper
+from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.policy import RULE_BYTES, Policy, store_policy
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord
@@ -59,9 +59,9 @@ def put_rule(state: StateDraft, operation: PutAccessRule, context: Context) -> E
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             TOO_MANY_RULES.
     """
-    twin, access = _administered(state, operation, operation.rule.path, context)
-    policy = _bounded(access.policy.with_rule(operation.rule), context.limits)
-    return _store(state, twin, policy, context)
+    guard, policy = _administered(state, operation, operation.rule.path, context)
+    policy = _bounded(operation.twin_id, policy.with_rule(operation.rule), context.limits)
+    return _store(state, guard.twin, policy, context)
 
 
 def _disclose_put_rule(
@@ -99,12 +99,12 @@ def delete_rule(state: StateDraft, operation: DeleteAccessRule, context: Context
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             RULE_NOT_FOUND.
     """
-    twin, access = _administered(state, operation, operation.path, context)
-    rule = access.policy.rule(operation.path, operation.subject, operation.effect)
+    guard, policy = _administered(state, operation, operation.path, context)
+    rule = policy.rule(operation.path, operation.subject, operation.effect)
     if rule is None:
-        named = f"{operation.effect.name} {operation.subject.text} {operation.path}".rstrip()
-        raise LedgerError(Code.RULE_NOT_FOUND, named)
-    return _store(state, twin, access.policy.without_rule(rule), context)
+        named = f"{operation.effect.name.lower()} rule for {operation.subject.text}"
+        raise LedgerError(Code.RULE_NOT_FOUND, f"{guard.part(operation.path)} has no {named}")
+    return _store(state, guard.twin, policy.without_rule(rule), context)
 
 
 def _disclose_delete_rule(
@@ -135,10 +135,10 @@ def put_sign_off(state: StateDraft, operation: PutSignOff, context: Context) -> 
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             TOO_MANY_RULES.
     """
-    twin, access = _administered(state, operation, operation.sign_off.path, context)
-    _require_existing_sign_off(access, operation.sign_off.path, context)
-    policy = _bounded(access.policy.with_sign_off(operation.sign_off), context.limits)
-    return _store(state, twin, policy, context)
+    guard, policy = _administered(state, operation, operation.sign_off.path, context)
+    _require_existing_sign_off(guard, policy, operation.sign_off.path)
+    policy = _bounded(operation.twin_id, policy.with_sign_off(operation.sign_off), context.limits)
+    return _store(state, guard.twin, policy, context)
 
 
 def _disclose_put_sign_off(
@@ -171,11 +171,11 @@ def delete_sign_off(state: StateDraft, operation: DeleteSignOff, context: Contex
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
             RULE_NOT_FOUND.
     """
-    twin, access = _administered(state, operation, operation.path, context)
-    if access.policy.sign_off(operation.path) is None:
-        raise LedgerError(Code.RULE_NOT_FOUND, f"no sign-off at {operation.path or 'the twin'}")
-    _require_existing_sign_off(access, operation.path, context)
-    return _store(state, twin, access.policy.without_sign_off(operation.path), context)
+    guard, policy = _administered(state, operation, operation.path, context)
+    if policy.sign_off(operation.path) is None:
+        raise LedgerError(Code.RULE_NOT_FOUND, f"{guard.part(operation.path)} has no sign-off")
+    _require_existing_sign_off(guard, policy, operation.path)
+    return _store(state, guard.twin, policy.without_sign_off(operation.path), context)
 
 
 def _disclose_delete_sign_off(
@@ -207,13 +207,13 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
             VERSION_MISMATCH, MEMBER_NOT_FOUND or ALREADY_OWNER.
     """
     twin = load_active_twin(state, operation.twin_id)
-    guard(state, twin, context).require(context.authors, Permission.TRANSFER, (WHOLE_TWIN,))
-    check_version(twin, operation.expected_version)
+    guard = Guard.of(state, twin, context)
+    guard.require(Permission.TRANSFER, (WHOLE_TWIN,), operation.expected_version)
     if load_consortium(state).member(operation.new_owner) is None:
         raise LedgerError(Code.MEMBER_NOT_FOUND, operation.new_owner)
     if operation.new_owner == twin.owner:
-        raise LedgerError(Code.ALREADY_OWNER, twin.owner)
-    require_keeper(context.authors, operation.new_owner)
+        raise LedgerError(Code.ALREADY_OWNER, f"{twin.twin_id} belongs to {twin.owner}")
+    require_keeper(context.authors, operation.new_owner, f"accepting {twin.twin_id}")
     handed = replace(twin, owner=operation.new_owner)
     return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
 
@@ -232,27 +232,29 @@ def _administered(
     operation: PutAccessRule | DeleteAccessRule | PutSignOff | DeleteSignOff,
     path: PolicyPath,
     context: Context,
-) -> tuple[TwinRecord, Access]:
-    """Checks that the authors administer the path; returns the twin and its unexpired rules."""
-    twin = load_twin(state, operation.twin_id)
-    access = guard(state, twin, context)
-    access.require(context.authors, Permission.ADMINISTER, (path,))
-    check_version(twin, operation.expected_version)
-    return twin, replace(access, policy=access.policy.without_expired(context.time_us))
+) -> tuple[Guard, Policy]:
+    """Checks that the authors administer the path; returns the guard and the unexpired rules."""
+    guard = Guard.of(state, load_twin(state, operation.twin_id), context)
+    guard.require(Permission.ADMINISTER, (path,), operation.expected_version)
+    return guard, guard.access.policy.without_expired(context.time_us)
 
 
-def _require_existing_sign_off(access: Access, path: PolicyPath, context: Context) -> None:
+def _require_existing_sign_off(guard: Guard, policy: Policy, path: PolicyPath) -> None:
     """Requires the signatures of an existing sign-off, or a party could simply remove it."""
-    old = access.policy.sign_off(path)
+    old = policy.sign_off(path)
     if old is not None:
-        require_signed(old, context.authors)
+        guard.require_signed(old)
 
 
-def _bounded(policy: Policy, limits: Limits) -> Policy:
+def _bounded(twin_id: TwinId, policy: Policy, limits: Limits) -> Policy:
     """Returns the policy, or raises TOO_MANY_RULES. Removals are never limited."""
     limit = limits.max_policy_rules
     if policy.size > limit or len(policy.encode()) > limit * RULE_BYTES:
-        raise LedgerError(Code.TOO_MANY_RULES, f"at most {limit}, and {limit * RULE_BYTES} bytes")
+        detail = (
+            f"the policy of {twin_id} would be too large; "
+            f"the limit is {limit} rules and sign-offs in {limit * RULE_BYTES:,} bytes"
+        )
+        raise LedgerError(Code.TOO_MANY_RULES, detail)
     return policy
 
 

@@ -14,8 +14,9 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.access_rules import RELATIONSHIPS, Permission
-from twinledger.twins.change import check_version, origin_of_write, store_update
-from twinledger.twins.operations.kind import TwinOperationKind, Viewer, guard
+from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.operations.guard import Guard
+from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord, encode_relationship, relationship_origin
 from twinledger.twins.state_kinds import RELATIONSHIP
@@ -52,10 +53,15 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
     key = _check_relate(state, source, operation, context)
     load_active_twin(state, operation.target_id)
     if state.get(key) is not None:
-        raise LedgerError(Code.RELATIONSHIP_EXISTS, _described(operation))
+        detail = f"{operation.source_id} already has the {_label(operation)}"
+        raise LedgerError(Code.RELATIONSHIP_EXISTS, detail)
     limit, maker = context.limits.max_relationships, context.first_member
     if count_relationship(state, operation.source_id, operation.target_id, maker, 1) > limit:
-        raise LedgerError(Code.TOO_MANY_RELATIONSHIPS, f"at most {limit}")
+        detail = (
+            f"{operation.source_id} would have too many relationships, or {operation.target_id} "
+            f"too many from {maker}; the limit is {limit:,}"
+        )
+        raise LedgerError(Code.TOO_MANY_RELATIONSHIPS, detail)
     salt = leaf_salt(
         context.salt,
         context.operation_index,
@@ -93,7 +99,8 @@ def unrelate(state: StateDraft, operation: Unrelate, context: Context) -> Event:
     key = _check_relate(state, source, operation, context)
     raw = state.get(key)
     if raw is None:
-        raise LedgerError(Code.RELATIONSHIP_NOT_FOUND, _described(operation))
+        detail = f"{operation.source_id} has no {_label(operation)}"
+        raise LedgerError(Code.RELATIONSHIP_NOT_FOUND, detail)
     state.delete(key)
     maker = maker_of(relationship_origin(raw))
     count_relationship(state, operation.source_id, operation.target_id, maker, -1)
@@ -117,13 +124,12 @@ def _check_relate(
 ) -> bytes:
     """Checks the authors' permission and the source's version; returns the relationship's key."""
     path = f"{RELATIONSHIPS}/{operation.name}/{operation.target_id}"
-    guard(state, source, context).require(context.authors, Permission.RELATE, (path,))
-    check_version(source, operation.expected_version)
+    Guard.of(state, source, context).require(Permission.RELATE, (path,), operation.expected_version)
     return state_keys.relationship_key(source.twin_id, operation.name, operation.target_id)
 
 
-def _described(operation: Relate | Unrelate) -> str:
-    return f"{operation.source_id} {operation.name} {operation.target_id}"
+def _label(operation: Relate | Unrelate) -> str:
+    return f"relationship {operation.name} to {operation.target_id}"
 
 
 def _disclose(message: _Message, viewer: Viewer) -> _Message | None:

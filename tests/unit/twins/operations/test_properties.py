@@ -84,9 +84,32 @@ def test_an_absent_property_counts_as_zero(chain: Chain):
 
 
 @pytest.mark.parametrize(
-    ("before", "amount"), [(1, 1.0), (1.0, 1), (True, 1), ("1", 1), (None, 1), (Timestamp(1), 1)]
+    ("changes", "stored"),
+    [
+        ([set_("x", 1.0), set_("x", 5)], 5.0),
+        ([set_("x", 1.0), set_("x", 5), increment("x", 0.5)], 5.5),
+        ([set_("x", 1.0), set_("x", -(2**63))], -(2.0**63)),
+        ([set_("x", 1.0), set_("x", 2**53 + 1)], 2**53 + 1),
+        ([set_("x", 1.0), set_("x", 2**63 - 1)], 2**63 - 1),
+        ([set_("x", 1.0), set_("x", True)], True),
+        ([set_("x", [1.0]), set_("x", [5])], [5]),
+        ([set_("x", 1.0), delete("x"), set_("x", 5)], 5),
+        ([set_("x", 1), set_("x", 5.0)], 5.0),
+        ([set_("x", 1.5), increment("x", 1)], 2.5),
+        ([set_("x", 1), increment("x", 0.5)], 1.5),
+        ([set_("x", 1), increment("x", 1.0)], 2.0),
+        ([increment("x", -0.0)], 0.0),
+    ],
 )
-def test_an_amount_must_have_the_propertys_type(chain: Chain, before: Any, amount: Any):
+def test_a_double_stays_a_double_and_no_int_is_rounded(
+    chain: Chain, changes: list[PropertyChange], stored: Any
+):
+    assert outcome(chain, *changes) == "COMMITTED"
+    assert encode(values(chain)["reported/x"]) == encode(stored)
+
+
+@pytest.mark.parametrize(("before", "amount"), [(True, 1), ("1", 1), (None, 1), (Timestamp(1), 1)])
+def test_only_a_number_can_be_incremented(chain: Chain, before: Any, amount: Any):
     assert outcome(chain, set_("x", before)) == "COMMITTED"
     assert outcome(chain, increment("x", amount)) == "WRONG_TYPE"
 
@@ -100,6 +123,11 @@ def test_an_amount_must_have_the_propertys_type(chain: Chain, before: Any, amoun
         (1 - 2**63, -1, "COMMITTED"),
         (1.7e308, 1.7e308, "INCREMENT_OVERFLOW"),
         (-1.7e308, -1.7e308, "INCREMENT_OVERFLOW"),
+        (2**53 - 2, 1.0, "COMMITTED"),
+        (2**53, 1.0, "INCREMENT_OVERFLOW"),
+        (-1e17, 1, "INCREMENT_OVERFLOW"),
+        (2**53 + 1, -(2.0**53), "INCREMENT_OVERFLOW"),
+        (-(2.0**53), 2**53 + 1, "INCREMENT_OVERFLOW"),
         (math.nextafter(math.inf, 0), -1.0, "COMMITTED"),
     ],
 )

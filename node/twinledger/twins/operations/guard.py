@@ -1,0 +1,101 @@
+"""The checks before an operation changes a twin, and what their errors may disclose.
+
+The detail of an operation's error is handed to the transaction's first author, who may be allowed
+to write what it may not read. A detail may always repeat the operation and name a limit. Anything
+from the twin's records needs `Guard.shows` or `Guard.shows_twin` first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.operations.kind import Context
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import MemberName
+from twinledger.ledger.state import StateView
+from twinledger.twins.access import KEEPERS, Access, signed_enough
+from twinledger.twins.access_rules import WHOLE_TWIN, Permission, SignOff
+from twinledger.twins.policy import NO_POLICY, load_policy
+from twinledger.twins.records import TwinRecord
+
+
+class Guard(NamedTuple):
+    """A twin with its access rules at the block's time, and the authors who want to change it."""
+
+    twin: TwinRecord
+    access: Access
+    authors: tuple[IdentityRecord, ...]
+
+    @classmethod
+    def of(cls, state: StateView, twin: TwinRecord, context: Context) -> Guard:
+        """Returns the guard of a twin for one operation."""
+        access = Access(twin.owner, load_policy(state, twin.twin_id), context.time_us)
+        return cls(twin, access, context.authors)
+
+    def require(
+        self, permission: Permission, paths: Sequence[str], expected_version: int | None
+    ) -> None:
+        """Checks the permission and the sign-offs at each path, then the version.
+
+        Raises:
+            LedgerError: ACCESS_DENIED, SIGN_OFF_MISSING or VERSION_MISMATCH.
+        """
+        twin, access, authors = self
+        # Without a policy all paths are decided alike, by the default rules: this is the hot path.
+        for path in paths[:1] if access.policy is NO_POLICY else paths:
+            if not any(access.decide(author, permission, path).allowed for author in authors):
+                raise LedgerError(Code.ACCESS_DENIED, self._denial(permission, path))
+        for sign_off in access.sign_offs(permission, *paths):
+            self.require_signed(sign_off)
+        if expected_version is not None and twin.version != expected_version:
+            detail = f"{twin.twin_id} is not at the expected version {expected_version}"
+            if self.shows_twin(paths[0]):
+                detail = (
+                    f"{twin.twin_id} is at version {twin.version}, "
+                    f"not the expected {expected_version}"
+                )
+            raise LedgerError(Code.VERSION_MISMATCH, detail)
+
+    def require_signed(self, sign_off: SignOff) -> None:
+        """Raises SIGN_OFF_MISSING if too few of a sign-off's parties have signed."""
+        if signed_enough(sign_off, self.authors):
+            return
+        detail = f"this change of {self.twin.twin_id} needs more signatures"
+        if self.shows_twin(sign_off.path):  # then `access explain` lists the sign-off too
+            parties = ", ".join(party.text for party in sign_off.parties)
+            detail = f"to change {self.part(sign_off.path)}, {sign_off.required} of these must sign"
+            detail += f": {parties}"
+        raise LedgerError(Code.SIGN_OFF_MISSING, detail)
+
+    def shows(self, path: str) -> bool:
+        """Returns whether the first author may read a path."""
+        return self.access.decide(self.authors[0], Permission.READ, path).allowed
+
+    def shows_twin(self, path: str) -> bool:
+        """Returns whether the first author sees the twin, by reading it whole or at `path`.
+
+        `Access.shows` tries every rule, which costs more than the work of an operation covers.
+        """
+        return self.shows(WHOLE_TWIN) or self.shows(path)
+
+    def part(self, path: str) -> str:
+        """Returns a part of the twin for an error: ``reported/flow of pump-7``, or ``pump-7``."""
+        return f"{path} of {self.twin.twin_id}" if path else self.twin.twin_id
+
+    def _denial(self, permission: Permission, path: str) -> str:
+        first, *others = (author.identity for author in self.authors)
+        who = f"{first} and the other authors have" if others else f"{first} has"
+        return f"{who} no {(permission.name or '').lower()} permission for {self.part(path)}"
+
+
+def require_keeper(authors: Iterable[IdentityRecord], member: MemberName, action: str) -> None:
+    """Checks that some author may create a member's twins or accept twins for it.
+
+    Raises:
+        LedgerError: ACCESS_DENIED, which names the `action`.
+    """
+    if not any(author.role in KEEPERS and author.member == member for author in authors):
+        detail = f"{action} needs the signature of an admin or operator of {member}"
+        raise LedgerError(Code.ACCESS_DENIED, detail)
