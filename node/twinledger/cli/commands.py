@@ -18,38 +18,84 @@ def demo() -> None:
     """Runs a demonstration on real input."""
 
 
+_TRYING = "To try it out"
+_USING = "For developers and users"
+_CHECKING = "For auditors and lawyers"
+_ADMINISTERING = "For a company's admins"
+_OPERATING = "For operators"
+
 COMMANDS = {
-    "keygen": LazyCommand(
-        f"{_HERE}.consortium.keygen", "keygen", "client", "Make a key for an identity."
-    ),
-    "genesis": LazyCommand(
-        f"{_HERE}.consortium.genesis", "genesis", "client", "Make and read genesis files."
-    ),
-    "node": LazyCommand(
-        f"{_HERE}.nodes.commands", "node", "client", "Create, run and inspect a node."
-    ),
     "devnet": LazyCommand(
-        f"{_HERE}.local.devnet", "devnet", "node", "A local consortium of real processes."
+        f"{_HERE}.local.devnet", "devnet", "node", "Run a trial ledger on this machine.", _TRYING
     ),
-    "demo": LazyCommand(f"{_HERE}.commands", "demo", "demo", "Demonstrations on real input."),
-    "identity": LazyCommand(
-        f"{_HERE}.consortium.identity", "identity", "client", "Admit and revoke identities."
-    ),
-    "access": LazyCommand(
-        f"{_HERE}.twins.access", "access", "client", "Who may do what to a twin, and why."
+    "demo": LazyCommand(
+        f"{_HERE}.commands", "demo", "demo", "Watch a demonstration with real data.", _TRYING
     ),
     "twin": LazyCommand(
-        f"{_HERE}.twins.commands", "twin", "client", "Change, read and watch twins."
+        f"{_HERE}.twins.commands", "twin", "client", "Create, change, read and prove twins.", _USING
+    ),
+    "access": LazyCommand(
+        f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
     ),
     "tx": LazyCommand(
-        f"{_HERE}.transactions.tx", "tx", "client", "Submit transactions; ask what became of them."
+        f"{_HERE}.transactions.tx",
+        "tx",
+        "client",
+        "Send changes (transactions) from a file; look up their outcome.",
+        _USING,
     ),
-    "block": LazyCommand(f"{_HERE}.transactions.block", "block_commands", "client", "Read blocks."),
+    "keygen": LazyCommand(
+        f"{_HERE}.consortium.keygen",
+        "keygen",
+        "client",
+        "Make a key with which a person or device signs.",
+        _USING,
+    ),
+    "verify": LazyCommand(
+        f"{_HERE}.verify", "verify", "client", "Check a proof file, offline.", _CHECKING
+    ),
+    "block": LazyCommand(
+        f"{_HERE}.transactions.block",
+        "block_commands",
+        "client",
+        "Read the numbered batches in which changes are recorded.",
+        _CHECKING,
+    ),
+    "identity": LazyCommand(
+        f"{_HERE}.consortium.identity",
+        "identity",
+        "client",
+        "Register and revoke your company's people and devices.",
+        _ADMINISTERING,
+    ),
     "consortium": LazyCommand(
-        f"{_HERE}.consortium.commands", "consortium", "client", "Members and their nodes."
+        f"{_HERE}.consortium.commands",
+        "consortium",
+        "client",
+        "Join, see the members, and vote on members and rules.",
+        _ADMINISTERING,
     ),
-    "verify": LazyCommand(f"{_HERE}.verify", "verify", "client", "Check a proof, offline."),
-    "sim": LazyCommand(f"{_HERE}.local.sim", "sim", "client", "Simulate consensus under faults."),
+    "genesis": LazyCommand(
+        f"{_HERE}.consortium.genesis",
+        "genesis",
+        "client",
+        "Found a new ledger with other companies.",
+        _ADMINISTERING,
+    ),
+    "node": LazyCommand(
+        f"{_HERE}.nodes.commands",
+        "node",
+        "client",
+        "Set up, run, back up and check your company's server.",
+        _OPERATING,
+    ),
+    "sim": LazyCommand(
+        f"{_HERE}.local.sim",
+        "sim",
+        "client",
+        "Test twinledger itself against simulated crashes.",
+        _OPERATING,
+    ),
 }
 
 
@@ -58,14 +104,20 @@ COMMANDS = {
     lazy_commands=COMMANDS,
     context_settings={"help_option_names": ["-h", "--help"]},
     example="""
-twinledger devnet up --nodes 4 --dir D --detach
-export TWINLEDGER_DEVNET=D
-twinledger twin create pump-7 flow=12.5
-twinledger twin set pump-7 flow=13.0
-twinledger twin history pump-7
+# Start a trial ledger in the folder D, create a twin, and read it:
+twinledger devnet up --dir D --detach
+twinledger twin create pump-7 flow=12.5 --devnet D
+twinledger twin get pump-7 --devnet D
+
+# Learn more about any command, and stop the trial ledger when you are done:
+twinledger twin --help
 twinledger devnet down --dir D
 """,
 )
 @click.version_option(package_name="twinledger")
 def root() -> None:
-    """A permissioned ledger for digital twins."""
+    """Keeps one shared record (a ledger) of machines and other things for several companies.
+
+    Each thing has an entry (its twin), each company (a member) runs a server (a node) with a copy,
+    and every change is signed, so that anyone can later prove who wrote what and when.
+    """

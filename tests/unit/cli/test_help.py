@@ -89,6 +89,42 @@ def test_an_unknown_command_is_a_usage_error(run: Run) -> None:
 
 
 @pytest.mark.parametrize(
+    ("typed", "advice"),
+    [
+        ("twins list", "Did you mean twin?"),
+        ("node stauts", "Did you mean status?"),
+        ("twin craete pump-7", "Did you mean create"),
+        ("block explode", "The commands are get."),
+    ],
+)
+def test_a_misspelt_command_is_answered_with_the_right_ones(
+    run: Run, typed: str, advice: str
+) -> None:
+    assert advice in run(*typed.split()).stderr
+
+
+@pytest.mark.parametrize("path", sorted(ALL.keys() - LEAVES.keys()), ids=" ".join)
+def test_no_line_in_a_list_of_commands_is_cut_off(path: tuple[str, ...], run: Run) -> None:
+    lines = run(*path, "--help").output.splitlines()[1:]
+    assert [line for line in lines if line.endswith("...")] == []
+
+
+def test_the_commands_are_listed_by_who_needs_them(run: Run) -> None:
+    output = run("--help").output
+    assert "For auditors and lawyers:\n  verify " in output
+    assert all(output.count(f"{each.heading}:") == 1 for each in COMMANDS.values())
+
+
+def test_every_option_is_explained() -> None:
+    assert [
+        (path, parameter.name)
+        for path, command in ALL.items()
+        for parameter in command.params
+        if isinstance(parameter, click.Option) and not parameter.help
+    ] == []
+
+
+@pytest.mark.parametrize(
     ("missing", "verb", "extra"),
     [
         ("grpc", "twin --help", "client"),

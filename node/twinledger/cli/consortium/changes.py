@@ -79,7 +79,10 @@ def _rules(group: str, act: Act) -> click.Command:
 
 def _protocol(group: str, act: Act) -> click.Command:
     def protocol(version: int, height: int, as_json: bool, connection: Connection) -> None:
-        """Changes the protocol version from a height on; nodes that do not know it stop there."""
+        """Upgrades the ledger to protocol VERSION, from block number HEIGHT on.
+
+        Nodes whose program does not know that version stop there.
+        """
         act(ChangeProtocol(version, height), as_json, connection)
 
     with_height = click.argument("height", type=click.IntRange(1, 2**63 - 1))(protocol)

@@ -27,7 +27,11 @@ twinledger consortium join init D --member utility --node utility-1 \\
 
 @click.group(cls=ExampledGroup, example="twinledger consortium show --devnet D")
 def consortium() -> None:
-    """Shows members and their nodes, and changes them by plan, proposal and vote."""
+    """Shows and changes the consortium: the companies that share the ledger.
+
+    Each company is a member, with one node and one vote. To admit or remove a member or change a
+    rule, look at the effect (`plan`), put it to the vote (`propose`), and let the members `vote`.
+    """
 
 
 consortium.add_command(
@@ -60,8 +64,18 @@ def join() -> None:
 @click.option(
     "--node", "node_id", required=True, help="Its node's id, MEMBER-SUFFIX; never used twice."
 )
-@click.option("--peer-address", required=True, metavar="HOST:PORT", help="For other nodes.")
-@click.option("--client-address", required=True, metavar="HOST:PORT", help="For clients.")
+@click.option(
+    "--peer-address",
+    required=True,
+    metavar="HOST:PORT",
+    help="Where other nodes will reach its node.",
+)
+@click.option(
+    "--client-address",
+    required=True,
+    metavar="HOST:PORT",
+    help="Where commands and programs will reach its node.",
+)
 @click.option("--admin", default="admin", show_default=True, help="Its first admin's name.")
 @click.option("--identity", type=FILE, help="The key file of an existing admin.")
 @click.option(
@@ -74,7 +88,7 @@ def join() -> None:
 @sealed_option
 @json_option
 def init(folder: Path, identity: Path | None, sealed: bool, as_json: bool, **about: Any) -> None:
-    """Creates a member's keys and its join file.
+    """Creates your company's keys, and the join file that introduces it to the others.
 
     The folder gets MEMBER.ADMIN.key, the node's keys in keys/, and join.json. Hand over only
     join.json: founders add it to the genesis file (`genesis add`), or a member of a running

@@ -21,10 +21,10 @@ _KEY_DIGITS = 16
 
 @click.group(cls=ExampledGroup, example="twinledger consortium evidence list --devnet D")
 def evidence() -> None:
-    """Shows the witnesses that signed two histories, and disqualifies their keys.
+    """Deals with a node that signed two contradicting versions of the ledger.
 
-    Nodes find and store evidence by themselves, but never submit it: the members decide whether and
-    when a key is disqualified.
+    Nodes find and store the evidence by themselves, but never submit it: the members decide whether
+    and when the key that signed is disqualified.
     """
 
 
@@ -32,7 +32,7 @@ def evidence() -> None:
 @json_option
 @connection_options
 def list_(as_json: bool, connection: Connection) -> None:
-    """Lists all evidence that the node has, after verifying each piece locally."""
+    """Lists all evidence that the node has, after checking each piece here."""
     pieces = connection.run(_read)
     if as_json:
         print_json({"evidence": [_json(each) for each in pieces]})
@@ -57,7 +57,10 @@ def list_(as_json: bool, connection: Connection) -> None:
 @json_option
 @connection_options
 def show(witness: str, out: Path | None, as_json: bool, connection: Connection) -> None:
-    """Shows the two heads that convict a WITNESS: its name, or the first digits of its key."""
+    """Shows the two contradicting versions that one node signed.
+
+    WITNESS is the signer: its name as `list` shows it, or the first digits of its key.
+    """
     piece = _evidence_against(connection, witness)
     if out is not None:
         write_new_file(out, piece.content)
@@ -73,11 +76,12 @@ def show(witness: str, out: Path | None, as_json: bool, connection: Connection) 
 @json_option
 @connection_options
 def submit(witness: str | None, file: Path | None, as_json: bool, connection: Connection) -> None:
-    """Disqualifies the key of a WITNESS, or the key that an evidence file convicts.
+    """Disqualifies the key that signed two contradicting versions of the ledger.
 
-    From the next block on, the key counts in no certificate. The member and the quorum stay as they
-    are, and the member's admin may register another witness key. It requires an admin or operator
-    of any member.
+    Name the signer (WITNESS) as `list` shows it, or give an evidence file. From the next block on,
+    the key's signatures do not count. The member stays, as many members as before must sign the
+    ledger, and the member's admin may register another key for its node. It requires an admin or
+    operator of any member.
     """
     if (witness is None) == (file is None):
         raise click.UsageError("Name either a WITNESS or a --file.")

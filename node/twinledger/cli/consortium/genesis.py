@@ -34,7 +34,10 @@ twinledger genesis check genesis.json
 
 @click.group(cls=ExampledGroup, example=_EXAMPLE)
 def genesis() -> None:
-    """Creates, signs and reads genesis files.
+    """Founds a new ledger: creates, signs and reads its genesis file.
+
+    The genesis file names the founding members, their nodes and the rules. Its fingerprint is the
+    chain id, which identifies the ledger from then on.
 
     One founder creates the file and adds every founder's join file (from `consortium join init`).
     Then each founder in turn reads it (`show`), signs it (`sign`) and passes it on.
@@ -44,8 +47,20 @@ def genesis() -> None:
 @genesis.command(example='twinledger genesis create genesis.json --name "water of Net3"')
 @click.argument("file", type=FILE)
 @click.option("--name", required=True, help="The consortium's name.")
-@click.option("--limit", "limits", multiple=True, metavar="NAME=N", help="A limit; repeatable.")
-@click.option("--rule", "rules", multiple=True, metavar="NAME=N", help="A rule; repeatable.")
+@click.option(
+    "--limit",
+    "limits",
+    multiple=True,
+    metavar="NAME=N",
+    help="Set a limit, such as max_properties. Repeat it for several.",
+)
+@click.option(
+    "--rule",
+    "rules",
+    multiple=True,
+    metavar="NAME=N",
+    help="Set a rule, such as admit_member_percent. Repeat it for several.",
+)
 @json_option
 def create(
     file: Path, name: str, limits: tuple[str, ...], rules: tuple[str, ...], as_json: bool
@@ -101,7 +116,10 @@ def sign(file: Path, key: Path, as_json: bool) -> None:
 @click.argument("file", type=FILE)
 @json_option
 def show(file: Path, as_json: bool) -> None:
-    """Shows a genesis file in full: chain id, members, nodes, limits, rules, signatures."""
+    """Shows everything in a genesis file.
+
+    That is its chain id, members, nodes, limits, rules and signatures.
+    """
     parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
     if as_json:
         print_json(_json(parsed))
@@ -113,7 +131,7 @@ def show(file: Path, as_json: bool) -> None:
 @click.argument("file", type=FILE)
 @json_option
 def check(file: Path, as_json: bool) -> None:
-    """Lists who has signed a genesis file, and exits 1 unless every member has."""
+    """Lists who has signed a genesis file; exits 1 unless every member has."""
     parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
     if not as_json:
         print_table(
@@ -132,12 +150,13 @@ def check(file: Path, as_json: bool) -> None:
 )
 @click.argument("file", type=FILE)
 @click.option("--out", type=FILE, required=True, help="Where to write the profile.")
-@click.option("--key", type=FILE, help="The key file that the profile names to sign with.")
+@click.option("--key", type=FILE, help="Your key file; whoever uses the profile signs with it.")
 @json_option
 def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
-    """Writes a client profile that trusts the founding nodes by their certificates.
+    """Writes a profile: the file with which commands and programs connect.
 
-    The profile is only as trustworthy as the genesis file: check the chain id first.
+    It names the founding nodes and their TLS certificates. It is only as trustworthy as the genesis
+    file: check the chain id first.
     """
     parsed = Genesis.parse(read_file(file, Code.GENESIS_INVALID))
     parsed.require_signed()

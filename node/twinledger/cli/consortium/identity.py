@@ -41,7 +41,11 @@ def _future_time(ctx: click.Context, parameter: click.Parameter, text: str | Non
     example="twinledger identity add utility/gateway-1 --role device --devnet D",
 )
 def identity() -> None:
-    """Admits and revokes a member's identities; it requires the member's admin."""
+    """Manages the people and devices that may sign for your company.
+
+    Each is an identity: a name such as utility/gateway, a key and a role. An admin of the company
+    (the member) adds and revokes them.
+    """
 
 
 @identity.command(
@@ -52,7 +56,12 @@ twinledger identity add utility/gateway-1 --role device --public-key 64HEX --pro
 """
 )
 @click.argument("name", metavar="MEMBER/NAME")
-@click.option("--role", type=click.Choice(_ROLES), required=True, help="Its role.")
+@click.option(
+    "--role",
+    type=click.Choice(_ROLES),
+    required=True,
+    help="Its role, which decides what it may do (docs/operations/access.md).",
+)
 @click.option("--public-key", metavar="HEX", help="Its public key, as keygen shows it.")
 @click.option("--key-proof", metavar="HEX", help="Required for an admin, as keygen shows it.")
 @click.option("--out", type=FILE, help="Make a key and write it here.")
@@ -61,7 +70,7 @@ twinledger identity add utility/gateway-1 --role device --public-key 64HEX --pro
     default="0",
     callback=time_of,
     metavar="TIME",
-    help="The start of its validity: ISO 8601 with a zone, or microseconds since 1970.",
+    help="The start of its validity: a time like 2027-03-01T08:00Z, or microseconds since 1970.",
 )
 @click.option(
     "--valid-until",
@@ -85,11 +94,11 @@ def add(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Admits an identity; its period of validity is compared with block times.
+    """Registers a person or device, so that it can sign for its member.
 
     Without --public-key a key is created: in the devnet's keys folder, where `--as` finds it, or in
     the file that --out names. On a devnet the member's own admin signs, unless --as names another
-    identity.
+    identity. The period of validity goes by the ledger's time.
     """
     if public_key is not None:
         _check_public_key_options(role, key_proof, out)
@@ -205,7 +214,7 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
     """Gives an identity another key; the old one can no longer sign.
 
     An admin of the member signs, or the identity itself. The new key is written before it takes
-    effect, so that it cannot be lost. Its file is deleted only if no node was reached or a block
+    effect, so that it cannot be lost. Its file is deleted only if no node was reached or the ledger
     rejects the change.
     """
     created = Identity.generate(name)

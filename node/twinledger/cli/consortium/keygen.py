@@ -17,10 +17,12 @@ from twinledger.client import Identity
 @sealed_option
 @json_option
 def keygen(identity: str, out: Path | None, sealed: bool, as_json: bool) -> None:
-    """Creates a key for an identity and writes it to a file that only you can read.
+    """Makes a key for a person or device, in a file that only you can read.
 
-    Give the public key to an admin of the member, who admits the identity with it. The key proof is
-    needed too if the identity is to be an admin. An existing file is never overwritten.
+    MEMBER is your company's name in the consortium; MEMBER/NAME is the identity that will sign with
+    the key. Give the public key that is printed to an admin of your company, who registers it with
+    `identity add`. For a new admin, hand over the key proof too. An existing file is never
+    overwritten.
     """
     created = Identity.generate(identity)
     out = out or Path(f"{identity.replace('/', '.')}.key")

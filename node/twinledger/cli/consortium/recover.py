@@ -52,11 +52,11 @@ _DATA = click.option(
 
 @click.group(cls=ExampledGroup, example=_EXAMPLE)
 def recover() -> None:
-    """Continues the ledger after so many nodes are lost for good that no quorum is left.
+    """Restarts the ledger after too many nodes were lost for good.
 
-    It works offline. A certificate quorum of the members signs one file, which opens a new epoch
-    with fresh nodes and keys, starting from the newest certified head that a surviving node has.
-    The procedure is in docs/operations/quorum-loss.md.
+    It works offline. As many members as must sign the ledger sign one recovery file. The ledger
+    then goes on with fresh nodes and keys, from the newest state that enough members had signed and
+    a surviving node (a survivor) still has. The procedure is in docs/operations/quorum-loss.md.
     """
 
 
@@ -67,10 +67,14 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
 )
 @_CONFIG
 @click.option("--out", type=FILE, required=True, help="Where to write the statement.")
-@click.option("--identity", type=FILE, help="Sign as an admin of its member, not with its log key.")
+@click.option(
+    "--identity",
+    type=FILE,
+    help="Sign with this key file of an admin of its member, not with the node's own key.",
+)
 @json_option
 def statement(config: Path, out: Path, identity: Path | None, as_json: bool) -> None:
-    """Writes a surviving node's signed statement: the end of its log and its newest heads."""
+    """Writes a signed statement of how much of the ledger a surviving node has."""
     from twinledger.maintenance.recovery import make_statement
 
     admin = Identity.load(identity, ask_passphrase) if identity else None
@@ -93,13 +97,27 @@ twinledger consortium recover draft recovery.json --config utility-1/node.toml \
 )
 @click.argument("file", type=FILE)
 @_CONFIG
-@click.option("--statement", "statements", type=FILE, multiple=True, required=True)
-@click.option("--join", "joins", type=FILE, multiple=True, required=True)
+@click.option(
+    "--statement",
+    "statements",
+    type=FILE,
+    multiple=True,
+    required=True,
+    help="A surviving node's statement. Repeat it for several.",
+)
+@click.option(
+    "--join",
+    "joins",
+    type=FILE,
+    multiple=True,
+    required=True,
+    help="A member's join file. Repeat it for several.",
+)
 @json_option
 def draft_file(
     file: Path, config: Path, statements: tuple[Path, ...], joins: tuple[Path, ...], as_json: bool
 ) -> None:
-    """Drafts the recovery file from the survivor that has the newest certified head.
+    """Drafts the recovery file, on the surviving node with the newest signed ledger.
 
     Give every survivor's statement, and the join file of every member that brings a fresh node
     (made by `consortium join init --identity` with the existing admin's key).
@@ -118,7 +136,10 @@ def draft_file(
 @click.argument("part", type=FILE)
 @json_option
 def add(file: Path, part: Path, as_json: bool) -> None:
-    """Adds a survivor's statement or a member's join file; refused once a member has signed."""
+    """Adds a surviving node's statement or a member's join file to a recovery.
+
+    It is refused once a member has signed.
+    """
     after = with_part(read_recovery(file), part)
     replace_file(file, after.raw)
     _print(after, as_json)
@@ -137,7 +158,8 @@ def sign(file: Path, key: Path, data: Path | None, as_json: bool) -> None:
     Give a survivor's data folder if you have one: a recovery that reuses a node id or a key is
     useless, and only the ledger can reveal that.
 
-    A member must sign only one recovery of an epoch: two signatures are evidence against it.
+    A member must never sign two different recoveries from the same outage: the two signatures are
+    evidence against it.
     """
     recovery = read_recovery(file)
     if signatures_missing(recovery) <= 0:
@@ -180,8 +202,16 @@ twinledger consortium recover apply recovery.json --dir utility --genesis genesi
 @click.option("--dir", "folder", type=DIRECTORY, required=True, help="The folder from `join init`.")
 @click.option("--genesis", type=FILE, required=True, help="The genesis file.")
 @click.option("--data", type=DIRECTORY, help="A survivor's data folder, which stays as it is.")
-@click.option("--listen-client", metavar="HOST:PORT", help="[default: the recorded address]")
-@click.option("--listen-peer", metavar="HOST:PORT", help="[default: the recorded address]")
+@click.option(
+    "--listen-client",
+    metavar="HOST:PORT",
+    help="Listen here instead of at the address in the recovery file.",
+)
+@click.option(
+    "--listen-peer",
+    metavar="HOST:PORT",
+    help="Listen here instead of at the address in the recovery file.",
+)
 @json_option
 def apply(
     file: Path,
@@ -192,10 +222,11 @@ def apply(
     listen_peer: str | None,
     as_json: bool,
 ) -> None:
-    """Prepares a member's fresh node to run in the new epoch.
+    """Prepares a member's fresh node to run the restarted ledger.
 
-    With a survivor's data folder, its log up to the fork is copied. At least one node needs such a
-    folder that contains the fork; the others catch up from that node.
+    With a surviving node's data folder, the ledger is copied from it up to the point of the
+    restart. At least one node needs a folder that reaches that point; the others catch up from that
+    node.
     """
     from twinledger.maintenance.recovery import make_folder
 
@@ -212,10 +243,10 @@ def apply(
 @recover.command(example="twinledger consortium recover profile recovery.json --out profile.toml")
 @click.argument("file", type=FILE)
 @click.option("--out", type=FILE, required=True, help="Where to write the profile.")
-@click.option("--key", type=FILE, help="The key file that the profile names to sign with.")
+@click.option("--key", type=FILE, help="Your key file; whoever uses the profile signs with it.")
 @json_option
 def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
-    """Writes a client profile that trusts the fresh nodes."""
+    """Writes a profile with which commands and programs connect to the fresh nodes."""
     recovery = read_recovery(file)
     write_new_file(out, profile_of(recovery, key).to_toml().encode())
     if as_json:
@@ -229,7 +260,7 @@ def profile(file: Path, out: Path, key: Path | None, as_json: bool) -> None:
 @click.argument("other", type=FILE)
 @json_option
 def compare(file: Path, other: Path, as_json: bool) -> None:
-    """Names the members that signed two recoveries of one epoch, and exits 1 if there are any."""
+    """Names the members that signed two rival recoveries; exits 1 if there are any."""
     one, two = read_recovery(file), read_recovery(other)
     both = double_signers((one, at_fork(one).consortium), (two, at_fork(two).consortium))
     if both:

@@ -62,7 +62,8 @@ def proposals(as_json: bool, connection: Connection) -> None:
 def vote(number: int, approve: bool | None, as_json: bool, connection: Connection) -> None:
     """Votes on a proposal for your member.
 
-    The vote is bound to the plan that is displayed; it is refused if the proposal has another.
+    NUMBER is the proposal's, as `consortium proposals` lists it. The vote counts only for the
+    change that is displayed; it is refused if the proposal makes another.
     """
     if approve is None:
         raise click.UsageError("say --approve or --reject: a vote cannot be taken back")
@@ -172,7 +173,7 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
 @json_option
 @connection_options
 def bring_node(join_file: Path, as_json: bool, connection: Connection) -> None:
-    """Records a join file's node for your member, which a recovery left without a node.
+    """Gives your member a node again, after a recovery left it without one.
 
     No vote is needed. Make the join file with `consortium join init --identity`, so that it names
     your member's existing admin.

@@ -20,9 +20,27 @@ twinledger sim --seed 7
 twinledger sim --seed 1 --minutes 5 --json
 """,
 )
-@click.option("--seed", type=click.IntRange(min=0), default=1, show_default=True)
-@click.option("--nodes", type=click.IntRange(1, 15), default=5, show_default=True)
-@click.option("--events", type=click.IntRange(min=1), default=5_000, show_default=True)
+@click.option(
+    "--seed",
+    type=click.IntRange(min=0),
+    default=1,
+    show_default=True,
+    help="The same seed gives the same run.",
+)
+@click.option(
+    "--nodes",
+    type=click.IntRange(1, 15),
+    default=5,
+    show_default=True,
+    help="How many nodes to simulate.",
+)
+@click.option(
+    "--events",
+    type=click.IntRange(min=1),
+    default=5_000,
+    show_default=True,
+    help="How many events a run has.",
+)
 @click.option(
     "--minutes",
     type=click.FloatRange(min=0, min_open=True),
@@ -30,10 +48,11 @@ twinledger sim --seed 1 --minutes 5 --json
 )
 @json_option
 def sim(seed: int, nodes: int, events: int, minutes: float | None, as_json: bool) -> None:
-    """Simulates consensus under crashes, lost messages and disk faults, and checks its invariants.
+    """Tests how nodes reach agreement, in a simulation full of faults.
 
-    A seed determines the whole run. Prints a line for each seed; exits 1 at the first that breaks
-    an invariant, with the details needed to replay it.
+    Simulated nodes crash, lose messages and suffer disk faults. A seed, any number, determines the
+    whole run. Prints a line for each seed; exits 1 at the first that breaks a safety rule, with the
+    details needed to replay it.
     """
     for number in _seeds(seed, minutes):
         result = _run(number, nodes, events)

@@ -33,11 +33,12 @@ STEPS_MIN = 4
 @json_option
 @click.pass_context
 def water(context: click.Context, folder: Path | None, steps: int, as_json: bool) -> None:
-    """Four companies agree on a day of a real water network, and lose their leader midway.
+    """Records a day of a real water network on four nodes, and crashes one midway.
 
-    Starts four nodes on this machine, makes a twin of every element of EPANET's Net3, streams in a
-    simulated day as signed readings, kills the leader halfway, and counts the acknowledged
-    transactions on every node. Exits 0 only if none is lost or duplicated and all nodes agree.
+    Starts four companies' nodes on this machine, makes a twin of every element of the network
+    (EPANET's Net3), and sends a simulated day as signed readings. Halfway it kills the node that
+    leads. At the end it counts the confirmed transactions on every node, and exits 0 only if none
+    is lost or duplicated and all nodes agree.
     """
     from rich.console import Console
 

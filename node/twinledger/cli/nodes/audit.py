@@ -26,7 +26,7 @@ _PRINTED_MAX: Final = 20
 _SCRATCH = click.option(
     "--scratch",
     type=DIRECTORY,
-    help="Where to work; needs as much room as the chain. [default: beside DATA_DIR]",
+    help="Where to work; needs as much room as the ledger. [default: beside DATA_DIR]",
 )
 
 
@@ -36,11 +36,11 @@ _SCRATCH = click.option(
 @json_option
 @click.pass_context
 def audit(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: bool) -> None:
-    """Executes the whole chain of a stopped node again and compares every record.
+    """Checks a stopped node's data by replaying the ledger from its beginning.
 
-    DATA_DIR is the node's data folder or a copy of it, and is not changed. Exits 0 if everything is
-    correct. Otherwise exits 65 and names the first wrong height, and each wrong record with its key
-    and bytes.
+    DATA_DIR is the node's data folder or a copy of it, and is not changed. Exits 0 if every record
+    is correct. Otherwise exits 65 and names the first wrong block by its number (height), and each
+    wrong record with its key and bytes.
     """
     from twinledger.maintenance.auditing.audit import audit_folder
 
@@ -59,11 +59,11 @@ def audit(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: boo
 @json_option
 @click.pass_context
 def drill(ctx: click.Context, data_dir: Path, scratch: Path | None, as_json: bool) -> None:
-    """Damages copies of a stopped node's folder and shows which check detects each damage.
+    """Shows that damage is noticed, by damaging copies of a stopped node's folder.
 
-    One record and one file of each kind is lost or gets a flipped byte. DATA_DIR is not changed.
-    Every damage that start-up does not detect costs one audit, so use a short chain. Exits 65 if a
-    harmful damage goes undetected.
+    One record and one file of each kind is lost or gets a changed byte, and the output says which
+    check noticed it. DATA_DIR is not changed. Every damage that start-up does not detect costs one
+    audit, so use a short ledger. Exits 65 if a harmful damage goes undetected.
     """
     from twinledger.maintenance.auditing.drill import drill_folder
 

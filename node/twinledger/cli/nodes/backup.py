@@ -23,7 +23,7 @@ twinledger node backup --node utility-1 --profile admin.toml backup
 )
 @click.argument("paths", metavar="[DATA_DIR] OUT", nargs=-1, required=True, type=DIRECTORY)
 @click.option("--node", "name", metavar="NODE", help="A running node's id, or its client address.")
-@click.option("--devnet", type=DIRECTORY, help="With --node: the devnet it belongs to.")
+@click.option("--devnet", type=DIRECTORY, help="With --node: the folder of its trial ledger.")
 @click.option("--profile", type=FILE, help="With --node: the profile that names it.")
 @click.option("--key", type=FILE, help="With --node: call as the identity of this key file.")
 @json_option
@@ -35,13 +35,13 @@ def backup(
     key: Path | None,
     as_json: bool,
 ) -> None:
-    """Backs up a node's chain, or extends an earlier backup.
+    """Backs up a node's copy of the ledger, or extends an earlier backup.
 
     For a stopped node or a copy of its folder, give DATA_DIR and OUT. For a running node, give
     --node and OUT, and call as an admin or operator of its member.
 
-    OUT is a folder. Anyone can verify its content, and it holds nothing that lets a node vote or
-    sign: no term, no vote, no keys.
+    OUT is a folder. Anyone can verify its content. It holds no keys, and nothing else that would
+    let a node vote or sign.
     """
     from twinledger.maintenance.backup import write_backup
     from twinledger.maintenance.live_backup import back_up_running

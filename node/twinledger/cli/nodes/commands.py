@@ -9,26 +9,37 @@ from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 _HERE: Final = "twinledger.cli.nodes"
 
 COMMANDS: Final = {
-    "init": LazyCommand(f"{_HERE}.run", "init", "node", "Make a node's folder."),
+    "init": LazyCommand(f"{_HERE}.run", "init", "node", "Set up a node's folder."),
     "run": LazyCommand(f"{_HERE}.run", "run", "node", "Run a node until it is stopped."),
     "status": LazyCommand(
         f"{_HERE}.status", "status", "client", "Show a node's status, or why it stopped."
     ),
     "rotate-key": LazyCommand(f"{_HERE}.rotation", "rotate_key", "node", "Give a node new keys."),
     "transfer-leadership": LazyCommand(
-        f"{_HERE}.operating", "transfer_leadership", "client", "Hand leadership to another node."
+        f"{_HERE}.operating", "transfer_leadership", "client", "Make another node the leader."
     ),
     "drain": LazyCommand(f"{_HERE}.operating", "drain", "client", "Make a node safe to stop."),
     "shut-out": LazyCommand(
         f"{_HERE}.operating", "shut_out", "client", "Cut a node off from a member's nodes."
     ),
-    "backup": LazyCommand(f"{_HERE}.backup", "backup", "node", "Back up a node's chain."),
-    "restore": LazyCommand(f"{_HERE}.backup", "restore", "node", "Restore a backup."),
-    "tiles-token": LazyCommand(
-        f"{_HERE}.tiles", "tiles_token", "client", "Print a token for the log over HTTP."
+    "backup": LazyCommand(
+        f"{_HERE}.backup", "backup", "node", "Back up a node's copy of the ledger."
     ),
-    "audit": LazyCommand(f"{_HERE}.audit", "audit", "node", "Check a data folder."),
-    "drill": LazyCommand(f"{_HERE}.audit", "drill", "node", "Test the checks on damaged copies."),
+    "restore": LazyCommand(
+        f"{_HERE}.backup", "restore", "node", "Make a new node's data folder from a backup."
+    ),
+    "tiles-token": LazyCommand(
+        f"{_HERE}.tiles",
+        "tiles_token",
+        "client",
+        "Print a pass for outside monitors of the ledger.",
+    ),
+    "audit": LazyCommand(
+        f"{_HERE}.audit", "audit", "node", "Check every record in a stopped node's data."
+    ),
+    "drill": LazyCommand(
+        f"{_HERE}.audit", "drill", "node", "Show on copies that damage to the data is noticed."
+    ),
 }
 
 
@@ -43,4 +54,8 @@ twinledger node audit node/data
 """,
 )
 def node() -> None:
-    """Creates, runs, inspects and audits a node."""
+    """Sets up, runs and looks after a node: your company's server.
+
+    Each node keeps a copy of the ledger. One of them at a time is the leader, which puts changes in
+    order; the others follow it.
+    """

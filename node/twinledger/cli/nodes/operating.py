@@ -56,7 +56,7 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
     @click.option(
         "--node", "name", metavar="NODE", required=required, help="Its id or client address."
     )
-    @click.option("--devnet", type=DIRECTORY, help="The devnet it belongs to.")
+    @click.option("--devnet", type=DIRECTORY, help="The folder of its trial ledger (devnet).")
     @click.option("--profile", type=FILE, help="The profile that names it.")
     @click.option("--key", type=FILE, help="Call as the identity of this key file.")
     @click.option(
@@ -66,7 +66,7 @@ def _operated_options(command: Command, *, required: bool = True) -> Callable[..
         default=30.0,
         show_default=True,
         metavar="SECONDS",
-        help="The timeout of the call.",
+        help="How long to wait for the answer.",
     )
     @wraps(command)
     def with_operated(
@@ -107,15 +107,15 @@ twinledger node transfer-leadership --node sensors-1 --call --profile operator.t
 """,
 )
 @click.option("--to", metavar="NODE_ID", help="The next leader. [default: the most up to date]")
-@click.option("--call", is_flag=True, help="On a follower: call for another leader.")
+@click.option("--call", is_flag=True, help="On a node that does not lead: ask for another leader.")
 @json_option
 @_operated_options
 def transfer_leadership(to: str | None, call: bool, as_json: bool, operated: Operated) -> None:
-    """Hands leadership from this node to another, and waits until that one leads.
+    """Makes another node the leader, the one that puts changes in order.
 
-    It requires an admin or operator of the node's own member. With --call the node is a follower
-    and calls for another leader; the current leader is replaced once a majority of the voting nodes
-    call.
+    It waits until that node leads, and requires an admin or operator of the node's own member. With
+    --call, a node that does not lead asks for another leader; the current one is replaced once more
+    than half of the voting nodes ask.
     """
     if call and to is not None:
         raise click.UsageError("--call cannot name a leader with --to: the nodes hold an election")
@@ -142,7 +142,7 @@ def drain(undo: bool, as_json: bool, operated: Operated) -> None:
     """Prepares a node for stopping: it refuses writes, gives up leadership and finishes its work.
 
     Waits until it is safe to stop. After --timeout it fails with NOT_DRAINED and the reason, and
-    the node keeps draining. A restart or --undo ends the draining.
+    the node goes on preparing. A restart or --undo puts it back into service.
     """
     operated.run(lambda node: node.take_writes() if undo else node.drain())
     if as_json:
@@ -172,9 +172,9 @@ def shut_out(
 ) -> None:
     """Cuts one node off from a member's nodes, at once and without using the ledger.
 
-    Use it when a member's node keeps the others from ordering: each of them shuts it out, and then
-    they vote to remove it (docs/operations/hostile-member.md). It survives restarts, until --undo
-    or until the ledger has removed the member. The member's clients are still served.
+    Use it when a member's node keeps the others from recording changes: each of them shuts it out,
+    and then they vote to remove it (docs/operations/hostile-member.md). It survives restarts, until
+    --undo or until the ledger has removed the member. The member's clients are still served.
 
     It requires an admin or operator of the node's own member, and also lists the members that each
     other node reports as shut out. With --config no node is called: a running node applies the

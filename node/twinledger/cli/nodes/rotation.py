@@ -26,11 +26,19 @@ twinledger node rotate-key --config node/node.toml --profile admin.toml --renew
 twinledger node rotate-key --config node/node.toml --profile admin.toml --witness --log
 """,
 )
-@click.option("--config", type=FILE, required=True, help="The node's node.toml.")
+@click.option("--config", type=FILE, required=True, help="The node's settings file, node.toml.")
 @click.option("--drop-old", is_flag=True, help="The old key may have leaked: cut it off at once.")
 @click.option("--renew", is_flag=True, help="Only extend the certificate's validity.")
-@click.option("--witness", is_flag=True, help="Rotate the witness key instead.")
-@click.option("--log", is_flag=True, help="Rotate the log key instead.")
+@click.option(
+    "--witness",
+    is_flag=True,
+    help="Replace the witness key, with which the node signs the ledger for its member.",
+)
+@click.option(
+    "--log",
+    is_flag=True,
+    help="Replace the log key, with which the node signs the log that it serves over HTTP.",
+)
 @click.option(
     "--valid-days",
     type=click.IntRange(1, 36_500),
@@ -50,10 +58,10 @@ def rotate_key(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Gives a running node a new transport key and certificate, or new signing keys.
+    """Gives a running node a new TLS key and certificate, or new signing keys.
 
     An admin of its member signs. The old certificate stays valid beside the new one until the next
-    rotation, so that clients and peers that do not know the new one yet can still connect.
+    change, so that clients and nodes that do not know the new one yet can still connect.
 
     --witness and --log, alone or together, change those keys instead of the certificate. The node
     hands over its work and reopens its folder with them; the old keys are never valid again.

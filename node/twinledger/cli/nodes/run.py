@@ -17,11 +17,23 @@ from twinledger.ledger.catalogue.steps import Step
     example="twinledger node init --id utility-1 --genesis genesis.json --dir node",
 )
 @click.option("--id", "node_id", required=True, help="The node's id in the genesis file.")
-@click.option("--genesis", type=FILE, required=True, help="The chain's genesis file.")
+@click.option(
+    "--genesis", type=FILE, required=True, help="The genesis file, which founded the ledger."
+)
 @click.option("--dir", "folder", type=DIRECTORY, required=True, help="The node's folder.")
-@click.option("--join", type=FILE, help="The join file of a node that genesis does not name.")
-@click.option("--listen-client", metavar="HOST:PORT", help="[default: as in the genesis file]")
-@click.option("--listen-peer", metavar="HOST:PORT", help="[default: as in the genesis file]")
+@click.option(
+    "--join", type=FILE, help="The node's join file, if it is not one of the founding nodes."
+)
+@click.option(
+    "--listen-client",
+    metavar="HOST:PORT",
+    help="Listen here instead of at the address in the genesis file.",
+)
+@click.option(
+    "--listen-peer",
+    metavar="HOST:PORT",
+    help="Listen here instead of at the address in the genesis file.",
+)
 @json_option
 def init(
     node_id: str,
@@ -32,7 +44,7 @@ def init(
     listen_peer: str | None,
     as_json: bool,
 ) -> None:
-    """Makes a node's folder: node.toml, genesis.json and an empty data folder.
+    """Sets up a node's folder: node.toml, genesis.json and an empty data folder.
 
     The folder is the one that `consortium join init` made: it holds the node's keys in keys/, and
     they must be those that the genesis file names.
@@ -55,7 +67,7 @@ def init(
 
 
 @click.command(cls=ExampledCommand, example="twinledger node run --config node/node.toml")
-@click.option("--config", type=FILE, required=True, help="The node's node.toml.")
+@click.option("--config", type=FILE, required=True, help="The node's settings file, node.toml.")
 @click.option(
     "--peers",
     type=FILE,

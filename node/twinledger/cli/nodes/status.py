@@ -38,9 +38,9 @@ twinledger node status --node utility-1 --profile profile.toml --json
 twinledger node status --config node/node.toml --key keys/admin.key --metrics
 """,
 )
-@click.option("--config", type=FILE, help="The node's node.toml.")
+@click.option("--config", type=FILE, help="The node's settings file, node.toml.")
 @click.option("--node", "name", metavar="NODE", help="The node's id, or its client address.")
-@click.option("--devnet", type=DIRECTORY, help="With --node: the devnet it belongs to.")
+@click.option("--devnet", type=DIRECTORY, help="With --node: the folder of its trial ledger.")
 @click.option("--profile", type=FILE, help="With --node: the profile that names it.")
 @click.option("--key", type=FILE, help="Call as the identity of this key file.")
 @click.option(

@@ -28,13 +28,18 @@ twinledger node tiles-token utility-1 --profile auditor.toml --certificate utili
 """,
 )
 @click.argument("node_id", metavar="NODE")
-@click.option("--certificate", type=FILE, help="Write the node's newest certificate here, PEM.")
+@click.option(
+    "--certificate", type=FILE, help="Write the node's newest TLS certificate here, in PEM format."
+)
 @json_option
 @connection_options
 def tiles_token(
     node_id: str, certificate: Path | None, as_json: bool, connection: Connection
 ) -> None:
-    """Prints a token for the history tree that a node serves over HTTP.
+    """Prints a short-lived pass (token) for reading a node's log over HTTP.
+
+    Outside monitoring programs read that log to check that the ledger only ever grows
+    (docs/operations/tiles.md).
 
     Send it in the header `Authorization: Bearer TOKEN`. It is valid for one minute and only at this
     node. It requires an identity that may read blocks: an admin or auditor.

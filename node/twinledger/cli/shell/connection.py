@@ -172,9 +172,24 @@ async def _without_leader(ledger: Ledger) -> str:
 def connection_options(command: Command) -> Callable[..., Any]:
     """Adds `--devnet`, `--as`, `--profile`, `--node` and more; the command gets `connection`."""
 
-    @click.option("--devnet", type=DIRECTORY, help="Use this devnet's nodes and keys.")
-    @click.option("--as", "identity", metavar="MEMBER/NAME", help="Sign as this identity.")
-    @click.option("--profile", type=FILE, help="Use the nodes and the key that this file names.")
+    @click.option(
+        "--devnet",
+        type=DIRECTORY,
+        help="Use the trial ledger in this folder (see `devnet up`). [environment:"
+        " TWINLEDGER_DEVNET]",
+    )
+    @click.option(
+        "--as",
+        "identity",
+        metavar="MEMBER/NAME",
+        help="On a trial ledger: sign as this identity, not as the first member's admin.",
+    )
+    @click.option(
+        "--profile",
+        type=FILE,
+        help="Use the ledger, nodes and key that this file names. [environment:"
+        " TWINLEDGER_PROFILE]",
+    )
     @click.option(
         "--node",
         "first_node",
@@ -188,12 +203,12 @@ def connection_options(command: Command) -> Callable[..., Any]:
         default=30.0,
         show_default=True,
         metavar="SECONDS",
-        help="The timeout of each call.",
+        help="How long to wait for each answer.",
     )
     @click.option(
         "--unverified",
         is_flag=True,
-        help="Trust the node's answers instead of requiring proofs.",
+        help="Take the node's word for its answers, without checking their proofs.",
     )
     @functools.wraps(command)
     def with_connection(

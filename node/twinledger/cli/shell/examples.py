@@ -1,5 +1,6 @@
 """Commands whose help ends with an example, which is printed verbatim."""
 
+from difflib import get_close_matches
 from typing import Any
 
 import click
@@ -31,3 +32,22 @@ class ExampledGroup(ExampledCommand, click.Group):
     """A group with an example, whose commands have examples too."""
 
     command_class = ExampledCommand
+
+    def format_commands(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Lists each command with its whole first line, which click would cut off."""
+        commands = sorted(self.commands.items())
+        with formatter.section("Commands"):
+            formatter.write_dl(
+                [(name, (command.help or "").partition("\n")[0]) for name, command in commands]
+            )
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Finds the command; for an unknown name it suggests similar ones, or else lists all."""
+        name, names = args[0], self.list_commands(ctx)
+        if name not in names and not name.startswith("-") and not ctx.resilient_parsing:
+            if similar := get_close_matches(name, names):
+                ctx.fail(f"No such command {name!r}. Did you mean {' or '.join(similar)}?")
+            ctx.fail(f"No such command {name!r}. The commands are {', '.join(names)}.")
+        return super().resolve_command(ctx, args)

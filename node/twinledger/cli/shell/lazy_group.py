@@ -3,6 +3,7 @@
 import errno
 from dataclasses import dataclass
 from importlib import import_module
+from itertools import groupby
 from typing import Any, Final
 
 import click
@@ -33,12 +34,14 @@ class LazyCommand:
         attribute: Its name in that module.
         extra: The extra to install if a library is missing, at import or while it runs.
         help: One line for the list of commands; the command has its own help text.
+        heading: The heading under which it is listed; commands that share one stand together.
     """
 
     module: str
     attribute: str
     extra: str
     help: str
+    heading: str = "Commands"
 
 
 class LazyGroup(ExampledGroup):
@@ -72,8 +75,10 @@ class LazyGroup(ExampledGroup):
 
     def format_commands(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Lists the commands without importing any."""
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, entry.help) for name, entry in self._lazy_commands.items()])
+        width = max(map(len, self._lazy_commands))
+        for heading, rows in groupby(self._lazy_commands.items(), key=lambda row: row[1].heading):
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), entry.help) for name, entry in rows])
 
     def invoke(self, ctx: click.Context) -> Any:
         """Runs the command; the outermost group reports a LedgerError and exits with 1.

@@ -58,6 +58,6 @@ def expected_version_option(command: Command) -> Command:
         "--expected-version",
         type=click.IntRange(min=0),
         metavar="N",
-        help="Fail with VERSION_MISMATCH unless the twin has this version now.",
+        help="Change the twin only if it still has this version; else fail with VERSION_MISMATCH.",
     )
     return option(command)

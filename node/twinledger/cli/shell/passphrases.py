@@ -18,7 +18,8 @@ def sealed_option(command: Command) -> Command:
     option = click.option(
         "--sealed",
         is_flag=True,
-        help=f"Seal the private keys with a passphrase: {VARIABLE}, {FILE_VARIABLE}, or a prompt.",
+        help="Protect the private keys with a passphrase. It is taken from TWINLEDGER_PASSPHRASE"
+        " or TWINLEDGER_PASSPHRASE_FILE, or else asked for.",
     )
     return option(command)
 

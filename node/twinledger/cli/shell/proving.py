@@ -25,7 +25,8 @@ def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
             "head",
             type=click.Path(exists=True, dir_okay=False, path_type=Path),
             metavar="FILE",
-            help="Begin at this verified head instead of at genesis.",
+            help="A proof of an earlier state of the ledger that you have verified: begin there"
+            " instead of at the ledger's founding.",
         ),
     ):
         command = option(command)

@@ -20,7 +20,7 @@ _HEAD = "head"
 
 @click.group("block", cls=ExampledGroup, example="twinledger block get 12 --devnet D")
 def block_commands() -> None:
-    """Reads blocks."""
+    """Reads blocks: the numbered batches in which the ledger records transactions."""
 
 
 @block_commands.command(
@@ -33,7 +33,10 @@ twinledger block get head --json --devnet D
 @json_option
 @connection_options
 def get(height: str, as_json: bool, connection: Connection) -> None:
-    """Shows a block: its header and its transactions; height 0 is genesis."""
+    """Shows a block and its transactions.
+
+    HEIGHT is the block's number; block 0 founded the ledger. `head` stands for the newest block.
+    """
     if height != _HEAD and not height.isdecimal():
         raise LedgerError(Code.BAD_REQUEST, f"a height is a number or head, not {height!r}")
 

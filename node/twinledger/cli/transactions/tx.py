@@ -21,7 +21,11 @@ _ID_BYTES = 32
 
 @click.group(cls=ExampledGroup, example="twinledger tx submit operations.jsonl --devnet D")
 def tx() -> None:
-    """Submits transactions, shows their status and proves their outcome."""
+    """Sends transactions from a file, looks up their outcome and proves it.
+
+    A transaction is a signed set of changes that take effect together or not at all. Its ID is
+    printed when it is sent.
+    """
 
 
 @tx.command(
@@ -45,12 +49,13 @@ One transaction a line: an operation, or a list of operations that succeed or fa
     type=click.Choice([each.value for each in Wait]),
     default=Wait.COMMITTED.value,
     show_default=True,
-    help="Wait until a node has accepted it (none), a block holds it, or the block is certified.",
+    help="Wait until a node has accepted it (none), it is recorded (committed), or enough"
+    " members have signed its block (certified).",
 )
 @click.option(
     "--receipt",
     type=FILE,
-    help="For a single transaction: wait until it is certified, and write its proof to this file.",
+    help="For a single transaction: wait until it can be proven, and write the proof to this file.",
 )
 @click.option("--in-order", is_flag=True, help="Send each line only when the previous one is done.")
 @json_option
@@ -65,12 +70,12 @@ def submit(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Submits the transactions of a file (- is standard input), JSON lines of operations.
+    """Sends the transactions of a file, one line of JSON each.
 
-    Lines are independent of one another and many are in flight at once; use --in-order if a line
-    depends on an earlier one. With --json each outcome is printed as one line when it arrives, and
-    its `line` says which input it belongs to. Exits 1 if any transaction had no effect or its
-    outcome is not known.
+    docs/cli.md describes the lines; - reads them from standard input. Many are sent at once, so use
+    --in-order if a line depends on an earlier one. With --json each outcome is printed as one line
+    when it arrives, and its `line` says which input it belongs to. Exits 1 if any transaction had
+    no effect or its outcome is not known.
     """
     if receipt is not None:
         submit_with_receipt(file, receipt, connection, as_json=as_json)
@@ -90,9 +95,11 @@ def submit(
 @json_option
 @connection_options
 def status(transaction_id: str, as_json: bool, connection: Connection) -> None:
-    """Shows the status of a transaction.
+    """Shows what became of a transaction.
 
-    Its stage is UNKNOWN, PENDING, COMMITTED, CERTIFIED, REJECTED or EXPIRED.
+    Its stage is UNKNOWN (the node has no record of it), PENDING (it is waiting), COMMITTED (it took
+    effect), CERTIFIED (and enough members have signed its block, so it can be proven), REJECTED (it
+    had no effect) or EXPIRED (it never will).
     """
     id_bytes = _parse_id(transaction_id)
     state = connection.run(lambda ledger: ledger.transaction(id_bytes))
@@ -119,10 +126,10 @@ def status(transaction_id: str, as_json: bool, connection: Connection) -> None:
 def prove(
     transaction_id: str, head: Path | None, out: Path, as_json: bool, connection: Connection
 ) -> None:
-    """Writes the receipt of a certified transaction: a file that proves its outcome.
+    """Writes a receipt: a file that proves what became of a transaction.
 
-    Anyone can check it with `twinledger verify`, offline and without trusting the node that
-    made it.
+    Enough members must have signed its block. Anyone can check the file with `twinledger verify`,
+    offline and without trusting the node that made it.
     """
     question = proofs.transaction(_parse_id(transaction_id))
     write_proof(question, head, out, connection, as_json=as_json)

@@ -42,7 +42,7 @@ _UNTIL = click.option(
     "expires_at",
     callback=time_of,
     metavar="TIME",
-    help="When it expires: ISO 8601 with a zone, or microseconds since 1970.",
+    help="When it expires: a time like 2027-03-01T08:00Z, or microseconds since 1970.",
 )
 
 
@@ -56,8 +56,9 @@ twinledger access explain maintenance/admin pump-7 reported/motor --devnet D
 def access() -> None:
     """Grants, revokes and explains who may do what to a twin.
 
-    SUBJECT is everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. A
-    path is reported, desired or relationship, or a path below those: reported/motor/speed.
+    SUBJECT says whom a rule is for: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or
+    identity:MEMBER/NAME. A path says which part of the twin it covers: reported, desired or
+    relationship, or something within those, such as reported/motor/speed.
     """
 
 
@@ -177,7 +178,7 @@ def revoke(
 )
 @_changes_policy
 def drop(effect: str, **arguments: Any) -> Operation:
-    """Removes a rule from the policy: a grant, or with --effect revoke a revocation."""
+    """Removes one of a twin's rules: a grant, or with --effect revoke a revocation."""
     return operations.delete_rule(effect=Effect[effect.upper()], **arguments)
 
 
@@ -204,10 +205,11 @@ twinledger access sign-off pump-7 2 member:utility member:maintenance --for tran
 def sign_off(
     twin_id: str, permissions: Sequence[str], expected_version: int | None, **terms: Any
 ) -> Operation:
-    """Demands that REQUIRED of the parties sign; each author counts for one of them.
+    """Makes changes to a twin need the signatures of several parties.
 
-    A PARTY is member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. Changing a sign-off needs the
-    signatures that it currently demands.
+    REQUIRED is how many of the parties must sign; each signature counts for one of them. A PARTY is
+    member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. Changing a sign-off needs the signatures
+    that it currently demands.
     """
     demand = operations.sign_off(permissions=_permissions(permissions), **terms)
     return operations.put_sign_off(twin_id, demand, expected_version=expected_version)
@@ -220,7 +222,10 @@ def sign_off(
 @_PATH
 @_changes_policy
 def lift(twin_id: str, path: str, expected_version: int | None) -> Operation:
-    """Removes the sign-off at a path. This needs the signatures that it demands."""
+    """Removes a demand for several signatures (a sign-off).
+
+    Removing it needs the signatures that it demands.
+    """
     return operations.delete_sign_off(twin_id, path=path, expected_version=expected_version)
 
 

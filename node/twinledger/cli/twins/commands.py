@@ -17,7 +17,10 @@ twinledger twin get pump-7
 """,
 )
 def twin() -> None:
-    """Changes, reads, watches and proves twins.
+    """Creates, changes, reads and proves twins: the records of physical things.
+
+    A twin has an ID, such as pump-7, and properties, each written PATH=VALUE: flow=12.5 or
+    motor/speed=1450. Reported properties say how the thing is, desired ones how it should be.
 
     A VALUE is read as JSON, or else as text: 13 is an int, 13.0 a double, true a bool, on is text.
     Bytes are {"$bytes": "base64"}, times {"$time_us": microseconds since 1970}.

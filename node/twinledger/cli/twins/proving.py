@@ -33,7 +33,7 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
     "height",
     type=click.IntRange(min=0),
     metavar="HEIGHT",
-    help="As of the block at this height.",
+    help="As it was at the block of this number (height).",
 )
 @click.option("--absent", is_flag=True, help="Prove that there is no such twin.")
 @click.option("--history", is_flag=True, help="Include every update that it ever had.")
@@ -43,7 +43,7 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
     type=click.IntRange(min=0),
     nargs=2,
     metavar="H1 H2",
-    help="Prove that it had no update between the blocks of these heights.",
+    help="Prove that it had no update between the blocks of these two numbers.",
 )
 @proof_options
 def prove(
@@ -58,10 +58,11 @@ def prove(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Verifies a proof of a claim about a twin, and writes it to a file.
+    """Writes a file that proves to anyone what the ledger says about a twin.
 
-    By default it proves the whole twin, as of the newest certified block. Anyone can check the file
-    with `twinledger verify`, offline and without trusting the node that made it.
+    By default it proves the whole twin, as of the newest block that enough members have signed. The
+    proof is checked before it is written. Anyone can check the file again with `twinledger verify`,
+    offline and without trusting the node that made it.
     """
     if sum((absent, history, bool(silent), path is not None)) > 1:
         raise click.UsageError("a proof is of one claim: leave the other options out")

@@ -154,7 +154,13 @@ def _summary(update: TwinUpdate) -> str:
     show_default=True,
     help="Downstream follows relationships from source to target, upstream in reverse.",
 )
-@click.option("--depth", type=click.IntRange(1, 1000), default=10, show_default=True)
+@click.option(
+    "--depth",
+    type=click.IntRange(1, 1000),
+    default=10,
+    show_default=True,
+    help="Follow at most this many relationships in a row.",
+)
 @click.option("--name", "names", multiple=True, help="Follow only relationships of this name.")
 @json_option
 @connection_options
@@ -166,7 +172,7 @@ def trace(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Shows the twins downstream or upstream of a twin, nearest first."""
+    """Follows a twin's relationships and shows the twins reached, nearest first."""
     result = connection.run(
         lambda ledger: ledger.twins.trace(
             twin_id, Direction(direction), max_depth=depth, names=names
@@ -190,7 +196,11 @@ twinledger twin watch --prefix pump- --after 12:0 --limit 100 --json --devnet D
 )
 @click.argument("twin_ids", nargs=-1, metavar="[ID]...")
 @click.option("--prefix", default="", help="Only ids with this prefix.")
-@click.option("--after", metavar="HEIGHT:INDEX", help="Begin after this cursor, not now.")
+@click.option(
+    "--after",
+    metavar="HEIGHT:INDEX",
+    help="Begin after this position (an update's cursor) instead of now.",
+)
 @click.option("--limit", type=click.IntRange(min=1), help="Stop after this many updates.")
 @json_option
 @connection_options
@@ -204,7 +214,8 @@ def watch(
 ) -> None:
     """Shows updates as they happen, until Ctrl-C; none is missed if a node fails.
 
-    With --json one object a line; its `cursor` is where to resume with --after.
+    With --json it prints one object a line. To resume later, give the last one's `cursor` to
+    --after.
     """
     cursor = Cursor.parse(after) if after else None
 

@@ -16,12 +16,17 @@ from twinledger.client import Operation, operations
 
 _TWIN = click.argument("twin_id", metavar="ID")
 _VALUES = click.argument("values", nargs=-1, metavar="[PATH=VALUE]...")
-_DESIRED = click.option("--desired", multiple=True, metavar="PATH=VALUE", help="A desired value.")
+_DESIRED = click.option(
+    "--desired",
+    multiple=True,
+    metavar="PATH=VALUE",
+    help="A value that the thing should have, such as a set point.",
+)
 _OBSERVED = click.option(
     "--observed-at",
     callback=time_of,
     metavar="TIME",
-    help="When the device observed it: ISO 8601 with a zone, or microseconds since 1970.",
+    help="When the device observed it: a time like 2027-03-01T08:00Z, or microseconds since 1970.",
 )
 
 
@@ -53,13 +58,15 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
 @click.command(
     cls=ExampledCommand,
     example="""
-twinledger twin create pump-7 flow=12.5 state=on --model dtmi:example:Pump;1
+twinledger twin create pump-7 flow=12.5 state=on --model 'dtmi:example:Pump;1'
 twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level=5.0
 """,
 )
 @_TWIN
 @_VALUES
-@click.option("--model", default="", help="What kind of thing it is, for example a DTMI.")
+@click.option(
+    "--model", default="", help="What kind of thing it is, for example dtmi:example:Pump;1."
+)
 @_DESIRED
 @_OBSERVED
 @submits
@@ -124,7 +131,7 @@ def set_properties(
 @expected_version_option
 @submits
 def relate(source: str, name: str, target: str, expected_version: int | None) -> Operation:
-    """Adds the relationship NAME from one twin to another."""
+    """Links one twin to another by a relationship NAME, such as feeds."""
     return operations.relate(source, name, target, expected_version=expected_version)
 
 
