@@ -8,25 +8,33 @@ import os
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
+from packaging.specifiers import SpecifierSet
 
 SCRIPTS = Path(__file__).resolve().parents[3] / "scripts"
 
 PYTHON = """#!/bin/sh
 case "$*" in
+    *_base_executable*) echo "{version} $0" ;;
+    *sysconfig*) echo "{folder}/include" ;;
     "-c import ensurepip, venv") {ensurepip} ;;
-    "-m venv .venv")
-        mkdir -p .venv/bin
-        cp "{folder}/installer" .venv/bin/python
-        cp "{folder}/installer" .venv/bin/python3.11 ;;
+    "-m venv "*)
+        mkdir -p "$3/bin"
+        echo "{version} $0" >"$3/base"
+        cp "{folder}/installer" "$3/bin/python"
+        cp "{folder}/installer" "$3/bin/python{version}" ;;
     *) exec "{python}" "$@" ;;
 esac
 """
 
 INSTALLER = """#!/bin/sh
 case "$*" in
+    *_base_executable*) cat "${{0%/bin/*}}/base" ;;
+    "-m pip "*"--only-binary :all: plyvel") {wheel} ;;
+    "-m pip "*"index versions plyvel") {index} ;;
     "-m pip "*)
         echo build >>builds
         {install} ;;
@@ -43,10 +51,11 @@ class Checkout:
         self.programs = folder / "bin"
         (self.root / "scripts").mkdir(parents=True)
         self.programs.mkdir()
-        shutil.copy(SCRIPTS / "environment", self.root / "scripts")
+        for script in ("environment", "pythons", "test"):
+            shutil.copy(SCRIPTS / script, self.root / "scripts")
         (self.root / "pyproject.toml").write_text("one")
         (self.root / "scripts" / "constraints.txt").write_text("one")
-        for tool in ("bash", "sh", "cat", "rm", "mkdir", "cp"):
+        for tool in ("bash", "sh", "cat", "rm", "mkdir", "cp", "dirname"):
             (self.programs / tool).symlink_to(str(shutil.which(tool)))
         for name in ("python3.12", "python3", "python"):
             self.write(name, "#!/bin/sh\nexit 127\n")
@@ -58,21 +67,29 @@ class Checkout:
         path.write_text(text)
         path.chmod(0o755)
 
-    def have_python(self, ensurepip: str = "exit 0") -> None:
-        self.write(
-            "python3.11",
-            PYTHON.format(ensurepip=ensurepip, folder=self.programs, python=sys.executable),
+    def have_python(self, version: str = "3.11", ensurepip: str = "exit 0") -> None:
+        text = PYTHON.format(
+            version=version, ensurepip=ensurepip, folder=self.programs, python=sys.executable
         )
+        self.write(f"python{version}", text)
 
-    def installs(self, install: str = "exit 0") -> None:
-        self.write("installer", INSTALLER.format(install=install, python=sys.executable))
+    def have_programs(self, *names: str) -> None:
+        for name in names:
+            self.write(name, "#!/bin/sh\n")
+
+    def installs(self, install: str = "exit 0", wheel: str = "true", index: str = "true") -> None:
+        text = INSTALLER.format(install=install, wheel=wheel, index=index, python=sys.executable)
+        self.write("installer", text)
+
+    def version(self, folder: str = ".venv") -> str:
+        return (self.root / folder / "base").read_text().split()[0]
 
     def start(self, *first: Path, then: str = "echo $PATH", **more: str) -> "subprocess.Popen[str]":
         path = os.pathsep.join(str(folder) for folder in (*first, self.programs))
         return subprocess.Popen(
             ["bash", "-euo", "pipefail", "-c", f"source scripts/environment; {then}"],
             cwd=self.root,
-            env={"PATH": path, "HOME": os.environ.get("HOME", "/"), **more},
+            env={"PATH": path, "HOME": str(self.root.parent), **more},
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
@@ -164,10 +181,11 @@ def test_two_runs_at_once_build_once(checkout: Checkout) -> None:
 
 def test_a_missing_ensurepip_is_named_with_its_remedy(checkout: Checkout) -> None:
     checkout.have_python(ensurepip="exit 1")
+    checkout.have_programs("apt-get")
     code, _, err = checkout.run()
-    assert code == 1
+    assert code == 69
     assert "has no ensurepip" in err
-    assert "python3-venv" in err
+    assert advised_command(err) == "apt-get install python3.11-venv"
     assert checkout.builds == 0
 
 
@@ -175,4 +193,121 @@ def test_without_a_suitable_python_it_lists_the_supported_versions(checkout: Che
     checkout.write("python3.11", "#!/bin/sh\nexit 127\n")
     code, _, err = checkout.run()
     assert code == 1
-    assert "no Python 3.11 or 3.12 was found" in err
+    assert "no Python from 3.11 to 3.14 was found" in err
+
+
+def advised_command(err: str) -> str:
+    command = err.splitlines()[-1].strip()
+    assert command.startswith("sudo ") == (os.geteuid() != 0)
+    return command.removeprefix("sudo ")
+
+
+def test_a_failure_does_not_close_the_terminal_that_sourced_the_script(checkout: Checkout) -> None:
+    checkout.installs("exit 1")
+    done = subprocess.run(
+        ["bash", "-c", "source scripts/environment; echo still open after $?"],
+        cwd=checkout.root,
+        env={"PATH": str(checkout.programs)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.stdout.splitlines()[-1] == "still open after 1"
+
+
+def test_exactly_the_pythons_that_the_package_allows_are_used(checkout: Checkout) -> None:
+    project = tomllib.loads((SCRIPTS.parent / "pyproject.toml").read_text())["project"]
+    versions = [f"3.{minor}" for minor in range(9, 17)]
+    for version in versions:
+        checkout.have_python(version)
+    programs = " ".join(f"python{version}" for version in versions)
+    _, out, _ = checkout.run(then=f"scripts/pythons {programs} >listed")
+    listed = (checkout.root / "listed").read_text().split()[::2]
+    assert listed == list(SpecifierSet(project["requires-python"]).filter(versions)), out
+    assert listed == ["3.11", "3.12", "3.13", "3.14"]
+
+
+def test_a_python_that_only_pyenv_has_is_used(checkout: Checkout) -> None:
+    checkout.have_python("3.13")
+    in_pyenv = checkout.root.parent / ".pyenv" / "versions" / "3.13.2" / "bin"
+    in_pyenv.mkdir(parents=True)
+    (checkout.programs / "python3.13").rename(in_pyenv / "python")
+    (checkout.programs / "python3.11").unlink()
+    assert checkout.run()[0] == 0
+    assert checkout.version() == "3.13"
+
+
+def test_an_environment_keeps_the_python_that_was_named_for_it(checkout: Checkout) -> None:
+    checkout.have_python("3.14")
+    assert checkout.run(PYTHON="python3.14")[0] == 0
+    assert checkout.run()[0] == 0
+    assert (checkout.version(), checkout.builds) == ("3.14", 1)
+
+
+def test_a_named_python_that_is_unsupported_is_not_replaced_by_another(checkout: Checkout) -> None:
+    checkout.have_python("3.10")
+    code, _, err = checkout.run(PYTHON="python3.10")
+    assert (code, checkout.builds) == (1, 0)
+    assert "PYTHON=python3.10 is not a Python from 3.11 to 3.14" in err
+
+
+def test_without_a_wheel_plyvel_is_compiled(checkout: Checkout) -> None:
+    checkout.installs(wheel="false")
+    checkout.have_programs("g++")
+    code, out, _ = checkout.run()
+    assert (code, checkout.builds) == (0, 1)
+    assert "compiling" in out
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "apt-get install g++ libleveldb-dev python3.13-dev",
+        "dnf install gcc-c++ leveldb-devel python3.13-devel",
+        "zypper install gcc-c++ leveldb-devel python313-devel",
+        "pacman -S --needed gcc leveldb",
+    ],
+)
+def test_without_wheel_and_compiler_it_stops_early_with_this_distributions_command(
+    checkout: Checkout, command: str
+) -> None:
+    checkout.have_python("3.13")
+    checkout.installs(wheel="false")
+    for name in ("sudo", command.split(maxsplit=1)[0]):
+        checkout.write(name, "#!/bin/sh\necho ran >>builds\n")
+    code, _, err = checkout.run(PYTHON="python3.13")
+    assert (code, checkout.builds) == (69, 0)
+    assert advised_command(err) == command
+
+
+def test_headers_that_the_python_has_are_not_asked_for(checkout: Checkout) -> None:
+    checkout.installs(wheel="false")
+    checkout.have_programs("apt-get")
+    (checkout.programs / "include").mkdir()
+    (checkout.programs / "include" / "Python.h").touch()
+    assert advised_command(checkout.run()[2]) == "apt-get install g++ libleveldb-dev"
+
+
+def test_one_command_is_enough_on_a_machine_that_lacks_everything(checkout: Checkout) -> None:
+    checkout.have_python("3.14", ensurepip="exit 1")
+    checkout.have_programs("apt-get")
+    command = advised_command(checkout.run(PYTHON="python3.14")[2])
+    assert command == "apt-get install python3.14-venv g++ libleveldb-dev python3.14-dev"
+
+
+def test_an_index_that_does_not_answer_is_not_blamed_on_the_compiler(checkout: Checkout) -> None:
+    checkout.installs(wheel="false", index="false")
+    code, _, err = checkout.run()
+    assert code == 1
+    assert "the package index does not answer" in err
+
+
+def test_each_python_is_tested_in_its_own_environment_even_after_one_failed(
+    checkout: Checkout,
+) -> None:
+    checkout.have_python("3.13")
+    checkout.write("pytest", '#!/bin/sh\n[ "$1 $TWINLEDGER_VENV_SUFFIX" = "some -3.13" ]\n')
+    code, out, _ = checkout.run(then="scripts/test --pythons some")
+    assert code == 1
+    assert out.splitlines()[-2:] == ["test: Python 3.11 FAILED", "test: Python 3.13 passed"]
+    assert [checkout.version(".venv-3.11"), checkout.version(".venv-3.13")] == ["3.11", "3.13"]
