@@ -149,5 +149,5 @@ def test_a_missing_part_names_the_extra_that_brings_it(missing: str, verb: str, 
     )
     assert done.returncode == 1
     assert "MISSING_EXTRA" in done.stderr
-    assert f"pip install 'twinledger[{extra}]'" in done.stderr
+    assert f"to add the {extra} extra" in done.stderr
     assert "Traceback" not in done.stderr

@@ -21,6 +21,21 @@ def test_every_link_to_a_file_leads_somewhere(page: Path) -> None:
     assert [link for link in links if not (page.parent / link).exists()] == []
 
 
+BY_NAME = re.compile(
+    r"\b(?:(?:pip3?|pipx|uv|poetry)(?: tool)? (?:install|add|run|download)|uvx)\b[^`\n#]*?"
+    r"[\s'\"]twinledger(?![\w/-])"
+)
+"""A command that would fetch whatever a package index has under our name."""
+
+
+def test_nothing_advises_installing_by_a_name_that_a_stranger_could_take() -> None:
+    assert BY_NAME.search("python -m pip install --upgrade 'twinledger[node]'")
+    sources = [file for root in SOURCES[1:] for file in root.rglob("*.py")]
+    scripts = [file for file in (ROOT / "scripts").iterdir() if file.is_file()]
+    files = [*PAGES, *sources, *scripts, *(ROOT / "docs").rglob("*.py")]
+    assert [file for file in files if BY_NAME.search(file.read_text())] == []
+
+
 def test_the_front_page_leads_to_every_part_of_the_documents() -> None:
     linked = {link.split("/")[1] for link in LINK.findall((ROOT / "README.md").read_text())}
     assert {page.name for page in (ROOT / "docs").iterdir()} <= linked

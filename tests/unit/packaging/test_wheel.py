@@ -2,11 +2,16 @@
 
 import fcntl
 import os
+import shlex
+import shutil
 import subprocess
 import sys
+import tomllib
 import zipfile
 from collections.abc import Callable
 from dataclasses import dataclass
+from email import message_from_bytes
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -65,6 +70,12 @@ def build_wheel(folder: Path) -> None:
     run(sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", folder, ROOT)
 
 
+def install(wheel: Path, folder: Path) -> None:
+    run(sys.executable, "-m", "venv", folder)
+    pip = (folder / "bin" / "python", "-m", "pip", "install", "--quiet")
+    run(*pip, "--constraint", ROOT / "scripts" / "constraints.txt", wheel)
+
+
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (built,) = made_once(tmp_path_factory, "wheel", build_wheel).glob("*.whl")
@@ -73,13 +84,7 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def bare(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> BareInstall:
-    def install(folder: Path) -> None:
-        run(sys.executable, "-m", "venv", folder)
-        constraints = ROOT / "scripts" / "constraints.txt"
-        pip = (folder / "bin" / "python", "-m", "pip", "install", "--quiet")
-        run(*pip, "--constraint", constraints, wheel)
-
-    return BareInstall(made_once(tmp_path_factory, "bare", install) / "bin")
+    return BareInstall(made_once(tmp_path_factory, "bare", partial(install, wheel)) / "bin")
 
 
 def test_twinledger_is_a_namespace_package() -> None:
@@ -121,8 +126,43 @@ def test_a_verb_that_needs_an_extra_says_which(
 ) -> None:
     done = bare.run("twinledger", *verb)
     assert done.returncode != 0
-    assert f"twinledger[{extra}]" in done.stderr
+    assert f"to add the {extra} extra" in done.stderr
     assert "Traceback" not in done.stderr
+
+
+def test_the_command_for_a_missing_extra_names_its_libraries_and_this_python(
+    bare: BareInstall,
+) -> None:
+    python, *words = shlex.split(advised_command(bare, "twin", "--help"))
+    assert Path(python).parent == bare.programs
+    assert words[:3] == ["-m", "pip", "install"]
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    assert sorted(words[3:]) == sorted(project["optional-dependencies"]["client"])
+
+
+@pytest.mark.full
+def test_the_command_for_a_missing_extra_works_as_typed_when_the_wheel_is_gone(
+    wheel: Path, tmp_path: Path
+) -> None:
+    copy = Path(shutil.copy(wheel, tmp_path))
+    install(copy, tmp_path / "an environment")
+    copy.unlink()
+    installed = BareInstall(tmp_path / "an environment" / "bin")
+    run("bash", "-c", advised_command(installed, "twin", "--help"))
+    done = installed.run("twinledger", "twin", "--help")
+    assert done.returncode == 0, done.stderr
+
+
+def advised_command(installed: BareInstall, *verb: str) -> str:
+    return installed.run("twinledger", *verb).stderr.split("`")[1]
+
+
+def test_no_extra_makes_an_installer_look_for_our_name_on_an_index(wheel: Path) -> None:
+    with zipfile.ZipFile(wheel) as archive:
+        (name,) = [name for name in archive.namelist() if name.endswith("/METADATA")]
+        required = message_from_bytes(archive.read(name)).get_all("Requires-Dist", [])
+    assert any(each.startswith("grpcio>") and each.endswith("'demo'") for each in required)
+    assert [each for each in required if "twinledger" in each] == []
 
 
 BUNDLES = [

@@ -1,6 +1,8 @@
 """A group of commands whose modules are imported when they run, not when they are listed."""
 
 import errno
+import shlex
+import sys
 from dataclasses import dataclass
 from importlib import import_module
 from itertools import groupby
@@ -121,5 +123,28 @@ def _missing_extra(extra: str, error: ModuleNotFoundError) -> Exception:
         return error
     if extra == "client" and library in _NODE_LIBRARIES:
         extra = "node"
-    detail = f"no module named {error.name}; run: pip install 'twinledger[{extra}]'"
+    detail = (
+        f"no module named {error.name}; run `{_install_command(extra)}` to add the {extra} extra"
+    )
     return LedgerError(Code.MISSING_EXTRA, detail)
+
+
+def _install_command(extra: str) -> str:
+    """Returns the command that adds an extra to this installation.
+
+    It names the extra's libraries and never twinledger itself: on a package index that name is not
+    ours, and the wheel or checkout that this copy came from may be gone or have changed.
+    """
+    from importlib import metadata
+
+    try:
+        installed = metadata.distribution("twinledger")
+    except metadata.PackageNotFoundError:  # run from the folders of a checkout
+        return "source scripts/environment"
+    marker = f"; extra == '{extra}'"
+    libraries = [
+        each.removesuffix(marker) for each in installed.requires or () if each.endswith(marker)
+    ]
+    if (installed.read_text("INSTALLER") or "").strip() == "uv":  # its environments have no pip
+        return shlex.join(["uv", "pip", "install", "--python", sys.executable, *libraries])
+    return shlex.join([sys.executable, "-m", "pip", "install", *libraries])
