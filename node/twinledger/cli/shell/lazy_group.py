@@ -9,6 +9,7 @@ from itertools import groupby
 from typing import Any, Final
 
 import click
+from click.shell_completion import CompletionItem
 
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import report, use_json, wants_json
@@ -81,6 +82,15 @@ class LazyGroup(ExampledGroup):
         for heading, rows in groupby(self._lazy_commands.items(), key=lambda row: row[1].heading):
             with formatter.section(heading):
                 formatter.write_dl([(name.ljust(width), entry.help) for name, entry in rows])
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        """Completes a command's name without importing any: some may lack their libraries."""
+        commands = [
+            CompletionItem(name, help=entry.help)
+            for name, entry in self._lazy_commands.items()
+            if name.startswith(incomplete)
+        ]
+        return commands + click.Command.shell_complete(self, ctx, incomplete)
 
     def invoke(self, ctx: click.Context) -> Any:
         """Runs the command; the outermost group reports a LedgerError and exits with 1.

@@ -1,0 +1,35 @@
+"""The Tab key completes the command line."""
+
+import click
+import pytest
+from click.shell_completion import ShellComplete
+
+from twinledger.cli.commands import root
+from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
+
+
+def offered(group: click.Group, line: str) -> list[str]:
+    *words, incomplete = line.split(" ")
+    completions = ShellComplete(group, {}, "twinledger", "").get_completions(words, incomplete)
+    return [item.value if item.type == "plain" else f"<{item.type}>" for item in completions]
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("de", ["devnet", "demo"]),
+        ("--v", ["--version"]),
+        ("node r", ["run", "rotate-key", "restore"]),
+        ("twin set pump-7 --exp", ["--expected-version"]),
+        ("twin get pump-7 --profile ", ["<file>"]),
+        ("devnet up --dir ", ["<dir>"]),
+    ],
+)
+def test_commands_options_and_paths_are_offered(line: str, expected: list[str]) -> None:
+    assert offered(root, line) == expected
+
+
+def test_a_command_whose_library_is_not_installed_does_not_break_completion() -> None:
+    absent = LazyCommand("a_library_that_is_not_installed", "run", "node", "Run.")
+    group = LazyGroup(lazy_commands={"run": absent}, example="twinledger run")
+    assert offered(group, "") == ["run"]
