@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from twinledger.cli.commands import root
+from twinledger.client import Profile
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
@@ -175,3 +176,15 @@ def test_a_profile_does_what_a_devnet_does(
     assert json_of(run, "twin", "create", "profiled-1")["outcome"] == "COMMITTED"
     profile.write_text(profile.read_text().replace(layout.chain_id.hex(), "00" * 32))
     assert code(run, "twin", "get", "profiled-1") == "WRONG_CHAIN"
+
+
+def test_a_fresh_profile_names_a_key_only_for_its_owner(
+    run: Run, devnet: Path, tmp_path: Path
+) -> None:
+    key = Layout.load(devnet).key_file("sensors/admin")
+    given, own, passed_on = (tmp_path / f"{name}.toml" for name in ("given", "own", "passed-on"))
+    assert "names no key" in run("consortium", "profile", given).stdout
+    json_of(run, "consortium", "profile", own, "--profile", given, "--key", key)
+    json_of(run, "consortium", "profile", own, "--profile", own)
+    json_of(run, "consortium", "profile", passed_on, "--profile", own)
+    assert [Profile.load(file).key for file in (given, own, passed_on)] == [None, key, None]

@@ -23,6 +23,10 @@ _JOIN_EXAMPLE = """
 twinledger consortium join init D --member utility --node utility-1 \\
     --peer-address 10.0.0.1:7201 --client-address 10.0.0.1:7101
 """
+_PROFILE_EXAMPLE = """
+twinledger consortium profile fresh.toml --profile profile.toml
+twinledger consortium profile admin.toml --profile fresh.toml --key plant/plant.admin.key
+"""
 
 
 @click.group(cls=ExampledGroup, example="twinledger consortium show --devnet D")
@@ -135,27 +139,41 @@ def show(as_json: bool, connection: Connection) -> None:
                 )
 
 
-@consortium.command(example="twinledger consortium profile fresh.toml --profile profile.toml")
+@consortium.command(example=_PROFILE_EXAMPLE)
 @click.argument("out", type=FILE)
+@click.option("--key", type=FILE, help="Call with this key file, and name it in the new profile.")
 @json_option
 @connection_options
-def profile(out: Path, as_json: bool, connection: Connection) -> None:
+def profile(out: Path, key: Path | None, as_json: bool, connection: Connection) -> None:
     """Writes a fresh profile: the nodes as the ledger has them now, with their certificates.
 
-    For clients whose profile is outdated, and for a node that was down while others changed their
-    certificates (`node run --peers`). The content comes from the node that answers.
+    Without --key it names no key and can be handed over: to a newcomer, to a client whose profile
+    is outdated, or to a node that was down while others changed their certificates (`node run
+    --peers`). Whoever receives it makes a profile of their own from it, with --key. A profile that
+    is written over itself keeps its key.
     """
+    target = connection.target
+    if key is not None:
+        caller = Identity.load(key, ask_passphrase)
+        connection = replace(connection, target=replace(target, identity=caller))
 
     async def work(ledger: Ledger) -> Profile:
         now = await ledger.consortium()
-        return connection.target.trusted.with_nodes(now.trusted_nodes, now.height)
+        return target.trusted.with_nodes(now.trusted_nodes, now.height)
 
-    fresh = replace(connection.run(work), key=None, first_node="")
-    replace_file(out, fresh.to_toml().encode())
+    fresh = connection.run(work)
+    source = connection.profile_file
+    if source is None or source.resolve() != out.resolve():
+        fresh = replace(fresh, key=None, first_node="")
+    if key is not None:
+        fresh = replace(fresh, key=key.resolve())
+    fresh.save(out)
     if as_json:
-        print_json({"profile": out, "height": fresh.height})
-    else:
-        click.echo(f"Wrote {out}: {len(fresh.nodes)} nodes as of height {fresh.height}.")
+        print_json({"profile": out, "height": fresh.height, "key": fresh.key})
+        return
+    click.echo(f"Wrote {out}: {len(fresh.nodes)} nodes as of height {fresh.height}.")
+    if fresh.key is None:
+        click.echo("It names no key. Whoever receives it adds their own with --key; see --help.")
 
 
 def _rows(member: Member) -> list[tuple[object, ...]]:
