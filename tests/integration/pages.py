@@ -1,43 +1,88 @@
-"""Runs the commands of docs/operations and of the README exactly as they are written.
+"""Types a page of the documentation as its reader would, and compares what the page promises.
 
-Blocks fenced as ```sh are run by bash, in order; all other blocks are output or settings, contain
-no command, and are not run. Every command must succeed. Each block runs in its own shell, in one
-folder that has a devnet in `D`. Two things are substituted: free ports for 127.0.0.1:7..., so that
-two runs on one machine do not collide, and this checkout for the address that pages clone from.
+A page is typed from top to bottom into one shell, in an empty folder. Every command must succeed.
+
+| on the page | meaning |
+|---|---|
+| a block of `sh` | is typed |
+| a block of `python` | is run as a program |
+| a block without a language | was printed by the last block that was typed or run |
+| a block of `text`, `toml`, `ini` or `json` | a file's content or an illustration; is skipped |
+| `[words](page.md#heading "do this first")` | the blocks of that section are typed here |
+
+Promised lines must have been printed one after the other; blank lines and the width of gaps do not
+count. These parts may differ:
+
+* hashes, times and ports on 127.0.0.1;
+* `...` or `…`: any text in that line, or any number of lines if it stands alone;
+* the words that `<!-- varies: 109, utility-1 -->` lists in the line above the block: any one word.
+
+Two things are substituted in commands: free ports for 127.0.0.1:7..., so that two runs on one
+machine do not collide, and this checkout for the address that pages clone from.
 """
 
 import os
 import re
+import select
+import shlex
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from tests.integration.single_node import free_address
+from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import PORTS_VARIABLE
+from twinledger.devnet.layout import FILE_NAME, Layout
 
 ROOT: Final = Path(__file__).resolve().parents[2]
-OPERATIONS: Final = ROOT / "docs" / "operations"
+DOCS: Final = ROOT / "docs"
+OPERATIONS: Final = DOCS / "operations"
 FRONT_PAGE: Final = ROOT / "README.md"
-CLONED_FROM: Final = "https://git.example/twinledger.git"
-THIS_REPOSITORY: Final = "<this repository>"
-"""The placeholder that the README clones from, since it cannot know where it is hosted."""
+PROGRAMS: Final = Path(sys.executable).parent
 BLOCK_S: Final = 900.0
 
 COMMANDS: Final = "sh"
-_FENCED = re.compile(r"^```(.*?)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-_ADDRESS = re.compile(r"127\.0\.0\.1:7\d{3}\b")
+PROGRAM: Final = "python"
+OUTPUT: Final = ""
+SKIPPED: Final = frozenset({"text", "toml", "ini", "json"})
+
+_PART: Final = re.compile(
+    r"^(?:<!-- varies: (?P<varies>[^\n]*) -->\n)?```(?P<language>[^\n]*)\n(?P<text>.*?)^```$"
+    r"|^#+ (?P<heading>[^\n]*)"
+    r'|\]\((?P<page>[^)#\s]*)#(?P<section>[^)\s]+) "do this first"\)',
+    re.MULTILINE | re.DOTALL,
+)
+_ADDRESS: Final = re.compile(r"127\.0\.0\.1:7\d{3}\b")
+_REPOSITORY: Final = re.compile(r"<this repository>|https://git\.example/twinledger\.git")
+_ELLIPSES: Final = ("...", "…")
+_ALWAYS_VARYING: Final = (
+    r"\b[0-9a-f]{16,}\b",
+    r"\d{4}-\d\d-\d\dT[\d:.]+(?:\+00:00|Z)",
+    r"127\.0\.0\.1:\d+",
+)
 
 
 @dataclass(frozen=True)
 class Block:
-    """A fenced block; `language` is the text after its opening fence."""
+    """A fenced block.
+
+    Attributes:
+        language: The text after its opening fence.
+        text: Its content.
+        section: The anchor of the heading above it.
+        varying: In output, the words that stand for any word.
+    """
 
     language: str
     text: str
+    section: str = ""
+    varying: tuple[str, ...] = ()
 
     @property
     def lines(self) -> list[str]:
@@ -45,72 +90,131 @@ class Block:
         joined = self.text.replace("\\\n", " ")
         return [line for line in joined.splitlines() if line.strip() and line[0] != "#"]
 
+    def is_in(self, printed: str) -> bool:
+        """Returns whether the printed text has the lines that this block promises."""
+        pattern = "".join(self._pattern(line) for line in _squeezed(self.text))
+        text = "".join(f"{line}\n" for line in _squeezed(printed))
+        return re.search(f"^{pattern}", text, re.MULTILINE) is not None
 
-def fenced(page: Path) -> list[Block]:
-    """Returns all fenced blocks of a page, in order."""
-    return [Block(language, text) for language, text in _FENCED.findall(page.read_text())]
+    def _pattern(self, line: str) -> str:
+        if line in _ELLIPSES:
+            return r"(?:.*\n)*?"
+        samples = {rf"(?<![\w.-]){re.escape(word)}(?![\w-]|\.\d)": r"\S+" for word in self.varying}
+        gaps = {re.escape(each): ".*" for each in _ELLIPSES}
+        wild = {each: each for each in _ALWAYS_VARYING} | samples | gaps
+        pattern, end = "", 0
+        for match in re.finditer("|".join(f"({each})" for each in wild), line):
+            assert match.lastindex
+            pattern += re.escape(line[end : match.start()]) + [*wild.values()][match.lastindex - 1]
+            end = match.end()
+        return pattern + re.escape(line[end:]) + r"\n"
+
+
+def _squeezed(text: str) -> list[str]:
+    return [" ".join(line.split()) for line in text.splitlines() if line.strip()]
 
 
 def blocks_of(page: Path) -> list[Block]:
-    """Returns the blocks of a page that are run, in order."""
-    return [block for block in fenced(page) if block.language == COMMANDS]
+    """Returns a page's blocks in order, with those of the sections that it says to do first."""
+    blocks, section = [], ""
+    for part in _PART.finditer(page.read_text()):
+        if part["heading"]:
+            section = re.sub(r"[^\w -]", "", part["heading"]).lower().replace(" ", "-")
+        elif part["section"]:
+            linked = blocks_of(page.parent / part["page"])
+            first = [block for block in linked if block.section == part["section"]]
+            assert first, f"{page.name} links to #{part['section']}, which has nothing to type"
+            blocks += first
+        else:
+            varying = tuple(part["varies"].split(", ")) if part["varies"] else ()
+            blocks.append(Block(part["language"], part["text"], section, varying))
+    return blocks
 
 
-@dataclass
 class Terminal:
-    """Runs blocks in a folder, and on closing ends the processes that they left running.
+    """One shell, in which the folder, the variables and the jobs last from block to block."""
 
-    Attributes:
-        folder: The working directory; holds the devnet `D`.
-        addresses: The substitute for each address that a page names.
-    """
+    def __init__(self, shell: "subprocess.Popen[str]", scratch: Path) -> None:
+        self._shell = shell
+        self._scratch = scratch
+        self._addresses: dict[str, str] = {}
+        self._count = 0
+        self._printed = ""
 
-    folder: Path
-    addresses: dict[str, str] = field(default_factory=dict)
-    _groups: list[int] = field(default_factory=list)
+    def type(self, blocks: Iterable[Block]) -> None:
+        """Types the blocks. Fails the test if a command fails or a promise is not kept."""
+        for block in blocks:
+            if block.language == OUTPUT:
+                assert block.is_in(self._printed), (
+                    f"the page promises:\n{block.text}\nbut this was printed:\n{self._printed}"
+                )
+            elif block.language not in SKIPPED:
+                self._printed = self._run(block)
 
-    def run(self, block: Block) -> str:
-        """Runs a block and returns its output. Fails the test if a command fails."""
-        commands = _ADDRESS.sub(self._address, block.text).replace(THIS_REPOSITORY, str(ROOT))
-        output = self.folder / f"output-{len(list(self.folder.glob('output-*')))}"
-        with output.open("wb") as written:
-            process = subprocess.Popen(
-                ["bash", "-e", "-x", "-o", "pipefail", "-c", commands],
-                cwd=self.folder,
-                env=self._environment(),
-                stdin=subprocess.DEVNULL,
-                stdout=written,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-            )
-            self._groups.append(process.pid)
-            code = process.wait(BLOCK_S)
+    def _run(self, block: Block) -> str:
+        assert self._shell.stdin
+        assert self._shell.stdout
+        # New files for each block, since a job of an earlier one may still write to its own.
+        self._count += 1
+        source, output = (self._scratch / f"{name}-{self._count}" for name in ("block", "output"))
+        text = _ADDRESS.sub(self._address, block.text)
+        source.write_text(_REPOSITORY.sub(lambda _: shlex.quote(str(ROOT)), text))
+        reader = {COMMANDS: "source", PROGRAM: "python"}[block.language]
+        self._shell.stdin.write(f"{reader} '{source}' </dev/null >>'{output}' 2>&1; echo done\n")
+        self._shell.stdin.flush()
+        ended, _, _ = select.select([self._shell.stdout], [], [], BLOCK_S)
+        done = ended and self._shell.stdout.readline() == "done\n"
         printed = output.read_text(errors="replace")
-        assert code == 0, f"the block ended with {code}:\n{printed[-4000:]}"
+        problem = "failed" if ended else "did not end"
+        assert done, f"this block {problem}:\n{block.text}\nIt printed:\n{printed[-4000:]}"
         return printed
 
-    def close(self) -> None:
-        """Ends the processes left running, each by its own process group."""
-        for group in self._groups:
-            try:
-                os.killpg(group, signal.SIGTERM)
-            except ProcessLookupError:
-                continue
-
     def _address(self, matched: re.Match[str]) -> str:
-        return self.addresses.setdefault(matched[0], free_address())
+        return self._addresses.setdefault(matched[0], free_address())
 
-    def _environment(self) -> Mapping[str, str]:
-        programs = Path(sys.executable).parent
-        return {
-            **{
-                name: value
-                for name, value in os.environ.items()
-                if not name.startswith("TWINLEDGER_") or name == PORTS_VARIABLE
-            },
-            "PATH": f"{programs}{os.pathsep}{os.environ['PATH']}",
-            "TWINLEDGER_DEVNET": str(self.folder / "D"),
-            "GIT_CONFIG_COUNT": "1",
-            "GIT_CONFIG_KEY_0": f"url.{ROOT}.insteadOf",
-            "GIT_CONFIG_VALUE_0": CLONED_FROM,
-        }
+
+@contextmanager
+def terminal_in(folder: Path, *, installed: bool = True) -> Iterator[Terminal]:
+    """Opens a shell in a folder; afterwards ends its jobs and the devnets that it left running.
+
+    Args:
+        folder: The working directory.
+        installed: Whether the program is on the path, as after docs/operations/install.md.
+    """
+    with ExitStack() as stack:
+        scratch = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        stack.callback(_take_devnets_down, folder)
+        shell = subprocess.Popen(
+            ["bash", "-e", "-o", "pipefail"],
+            cwd=folder,
+            env=_environment(installed),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        )
+        stack.enter_context(shell)
+        stack.callback(_end_group, shell.pid)
+        assert shell.stdin
+        shell.stdin.write("""trap 'echo "Exit code $? of: $BASH_COMMAND" >&2' ERR\n""")
+        yield Terminal(shell, scratch)
+
+
+def _environment(installed: bool) -> dict[str, str]:
+    inherited = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith(("TWINLEDGER_", "VIRTUAL_ENV")) or name == PORTS_VARIABLE
+    }
+    path = [each for each in os.get_exec_path() if not Path(each, "twinledger").exists()]
+    return inherited | {"PATH": os.pathsep.join([str(PROGRAMS), *path] if installed else path)}
+
+
+def _end_group(group: int) -> None:
+    with suppress(ProcessLookupError):  # the shell failed, and had no jobs
+        os.killpg(group, signal.SIGTERM)
+
+
+def _take_devnets_down(folder: Path) -> None:
+    for file in (*folder.glob(f"*/{FILE_NAME}"), *folder.glob(f"*/*/{FILE_NAME}")):
+        Devnet(Layout.load(file.parent)).down()

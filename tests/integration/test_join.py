@@ -2,33 +2,14 @@
 
 import shutil
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-import pytest
-
 from tests.integration.commands import answer as run
-from tests.integration.pages import OPERATIONS, Terminal, blocks_of
+from tests.integration.pages import COMMANDS, OPERATIONS, blocks_of, terminal_in
 
 WITHIN_S: Final = 90.0
-
-
-@pytest.fixture
-def devnet(tmp_path: Path) -> Iterator[Path]:
-    folder = tmp_path / "D"
-    run("devnet", "up", "--nodes", 3, "--dir", folder, "--detach")
-    try:
-        yield folder
-    finally:
-        run("devnet", "down", "--dir", folder)
-
-
-@pytest.fixture
-def terminal(tmp_path: Path) -> Iterator[Terminal]:
-    opened = Terminal(tmp_path)
-    yield opened
-    opened.close()
 
 
 def until(holds: Callable[[], bool], what: str) -> None:
@@ -61,17 +42,23 @@ def decide(devnet: Path, *change: object, members: tuple[str, ...]) -> None:
         run(*vote, "--devnet", devnet)
 
 
-def test_a_company_joins_votes_and_another_is_removed(
-    devnet: Path, tmp_path: Path, terminal: Terminal
-) -> None:
-    run("twin", "create", "pump-7", "flow=1.5", "--devnet", devnet)
-    install, joining = blocks_of(OPERATIONS / "join.md")
-    assert len(install.lines) + len(joining.lines) <= 8
-    terminal.run(joining)
-    folder = tmp_path / "plant"
-    until(lambda: voters(devnet)["plant-1"], "the newcomer never voted")
+def test_a_company_joins_by_the_page_votes_and_another_is_removed(tmp_path: Path) -> None:
+    with terminal_in(tmp_path) as terminal:
+        terminal.type(blocks_of(OPERATIONS / "join.md"))
+        shutil.copy(tmp_path / "plant" / "plant.admin.key", tmp_path / "D" / "keys")
+        remove_sensors_and_rely_on_plant(tmp_path / "D")
 
-    shutil.copy(folder / "plant.admin.key", devnet / "keys")
+
+def test_it_takes_at_most_eight_commands_from_an_empty_machine_to_a_vote() -> None:
+    blocks = blocks_of(OPERATIONS / "join.md")
+    joining = [block for block in blocks if (block.section, block.language) == ("join", COMMANDS)]
+    installing, looking = 1, 1
+    assert 0 < sum(len(block.lines) for block in joining) <= 8 - installing - looking
+
+
+def remove_sensors_and_rely_on_plant(devnet: Path) -> None:
+    assert voters(devnet)["plant-1"]
+    run("twin", "create", "pump-7", "flow=1.5", "--devnet", devnet)
     decide(devnet, "remove", "sensors", members=("utility", "maintenance", "plant"))
     until(lambda: set(voters(devnet)) == {"utility-1", "maintenance-1", "plant-1"}, "one too many")
     # Raft's configuration follows a moment later; until then the removed node counts in majorities.
@@ -80,11 +67,3 @@ def test_a_company_joins_votes_and_another_is_removed(
     run("devnet", "kill", "maintenance-1", "--dir", devnet)
     # Two of three voters, of whom one is the newcomer, make a majority.
     run("twin", "set", "pump-7", "flow=2.5", "--devnet", devnet)
-
-
-@pytest.mark.full
-@pytest.mark.timeout(1800)
-def test_the_program_is_installed_by_the_command_of_the_page(terminal: Terminal) -> None:
-    install, _ = blocks_of(OPERATIONS / "join.md")
-    terminal.run(install)
-    assert (terminal.folder / "twinledger" / ".venv" / "ready").exists()

@@ -1,168 +1,175 @@
-"""Runs every command of docs/operations and of the README exactly as written."""
+"""Every page that has something to type is typed, and keeps its promises; `pages.py` says how."""
 
 import asyncio
-import subprocess
-import sys
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.integration.accounts import WITHIN_S, one_leader, same_head
-from tests.integration.commands import run
+from tests.integration.accounts import WITHIN_S, same_head
 from tests.integration.pages import (
     COMMANDS,
+    DOCS,
     FRONT_PAGE,
     OPERATIONS,
+    OUTPUT,
+    PROGRAM,
+    PROGRAMS,
     ROOT,
-    Terminal,
+    SKIPPED,
+    Block,
     blocks_of,
-    fenced,
+    terminal_in,
 )
 from twinledger.client import connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import create
-from twinledger.devnet.layout import FILE_NAME, Layout
+from twinledger.devnet.layout import Layout
 
-ELSEWHERE = {"join.md", "replace.md"}
-"""Pages whose commands another test runs, on a devnet of its own."""
-ALONE = {"devnet.md"}
-"""Pages that make the devnet themselves."""
-SHORT = {"disk-full.md"}
-"""Pages that are always run; the others take long."""
-LANGUAGES = {COMMANDS, "", "toml", "ini", "json", "python"}
-"""The languages of fenced blocks; a block without one is output."""
+ALL = [FRONT_PAGE, *sorted(OPERATIONS.glob("*.md")), DOCS / "cli.md", DOCS / "demos.md"]
+INSTALLING = [FRONT_PAGE, OPERATIONS / "install.md"]
+"""Pages that begin without the program, and so clone it and build an environment."""
+APART = [OPERATIONS / name for name in ("README.md", "join.md", "evidence.md")]
+"""The section that others do first, the page of test_join.py, and the one that needs a liar."""
+PRACTICE = "a-devnet-to-practise-on"
 LIAR = (str(Path(__file__).with_name("lying_witness_node.py")),)
 
-ALL = [FRONT_PAGE, *sorted(OPERATIONS.glob("*.md"))]
-PAGES = [
-    pytest.param(page, id=page.name, marks=() if page.name in SHORT else pytest.mark.full)
-    for page in ALL
-    if blocks_of(page) and page.name not in ELSEWHERE | ALONE and page != FRONT_PAGE
-]
+
+def name_of(page: Path) -> str:
+    return str(page.relative_to(ROOT))
 
 
-@pytest.fixture(scope="module")
-def devnet(
-    tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
-) -> Iterator[Devnet]:
-    # On a long page the leader must stay until the last block, even on a busy machine.
-    settings = {"consensus": {"tick_ms": 200 if request.config.getoption("--full") else 20}}
-    net = Devnet(create(tmp_path_factory.mktemp("pages") / "D", 4, settings=settings))
-    try:
-        asyncio.run(net.up())
-        asyncio.run(certify(net.layout, "pump-1"))
-        yield net
-    finally:
-        net.down()
+def typed(page: Path) -> list[Block]:
+    return [block for block in blocks_of(page) if block.language in {COMMANDS, PROGRAM}]
 
 
-async def certify(layout: Layout, twin_id: str) -> None:
-    """Creates a twin, so that there is a certified history."""
-    async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
-        await ledger.submit(op.create_twin(twin_id), certified=True, timeout_seconds=WITHIN_S)
-
-
-@pytest.fixture
-def terminal(tmp_path: Path) -> Iterator[Terminal]:
-    """A terminal in an empty folder."""
-    opened = Terminal(tmp_path)
-    yield opened
-    end(opened)
-
-
-def end(terminal: Terminal, kept: Devnet | None = None) -> None:
-    """Ends everything that pages left running, including the devnets of pages that failed."""
-    terminal.close()
-    for file in terminal.folder.glob(f"*/{FILE_NAME}"):
-        if kept is None or file.parent != kept.layout.path:
-            Devnet(Layout.load(file.parent)).down()
-
-
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize("page", PAGES)
-def test_every_command_of_a_page_does_what_it_says(devnet: Devnet, page: Path) -> None:
-    # Nodes that a failed page left down must not make the next page fail.
-    asyncio.run(devnet.up())
-    if page.name in BEFORE:
-        asyncio.run(BEFORE[page.name](devnet))
-    terminal = Terminal(devnet.layout.path.parent)
-    try:
-        for block in blocks_of(page):
-            terminal.run(block)
-    finally:
-        end(terminal, devnet)
-    # A page repairs whatever it breaks: all nodes are up and agree.
-    asyncio.run(same_head(devnet.layout))
+def test_the_front_page_works_in_order_once_the_environment_is_built(tmp_path: Path) -> None:
+    (tmp_path / ".venv").symlink_to(PROGRAMS.parent)
+    with terminal_in(tmp_path, installed=False) as terminal:
+        terminal.type(block for block in blocks_of(FRONT_PAGE) if block.section != "see-it-work")
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", sorted(ALONE))
-def test_every_command_of_a_page_that_starts_from_scratch_does_what_it_says(
-    terminal: Terminal, name: str
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("page", INSTALLING, ids=name_of)
+def test_a_page_that_begins_with_a_clone_works_without_the_program(
+    page: Path, tmp_path: Path
 ) -> None:
-    for block in blocks_of(OPERATIONS / name):
-        terminal.run(block)
+    with terminal_in(tmp_path, installed=False) as terminal:
+        terminal.type(blocks_of(page))
 
 
 @pytest.mark.full
 @pytest.mark.timeout(1800)
-def test_a_newcomer_sees_it_work_by_the_commands_of_the_front_page(terminal: Terminal) -> None:
-    see_it_work, use_it = blocks_of(FRONT_PAGE)
-    terminal.run(see_it_work)
-    inside = Terminal(terminal.folder / "twinledger")
-    try:
-        inside.run(use_it)
-    finally:
-        end(inside)
+@pytest.mark.parametrize(
+    "page", [page for page in ALL if typed(page) and page not in INSTALLING + APART], ids=name_of
+)
+def test_a_page_works_in_an_empty_folder(page: Path, tmp_path: Path) -> None:
+    blocks = blocks_of(page)
+    with terminal_in(tmp_path) as terminal:
+        terminal.type(blocks)
+        if any(block.section == PRACTICE for block in blocks) and page.name != "replace.md":
+            # A page repairs whatever it breaks: all nodes are up and agree.
+            asyncio.run(same_head(Layout.load(tmp_path / "D")))
 
 
-def test_the_program_of_the_front_page_runs(devnet: Devnet) -> None:
-    (program,) = [block.text for block in fenced(FRONT_PAGE) if block.language == "python"]
-    done = subprocess.run(
-        [sys.executable, "-c", program],
-        cwd=devnet.layout.path.parent,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr
-    assert "COMMITTED in block" in done.stdout
+@pytest.mark.full
+@pytest.mark.timeout(1800)
+def test_the_page_on_evidence_works_once_a_witness_has_lied(tmp_path: Path) -> None:
+    blocks = blocks_of(OPERATIONS / "evidence.md")
+    with terminal_in(tmp_path) as terminal:
+        terminal.type(block for block in blocks if block.section == PRACTICE)
+        devnet = Devnet(Layout.load(tmp_path / "D"))
+        asyncio.run(regulator_1_lied(devnet))
+        terminal.type(block for block in blocks if block.section != PRACTICE)
+        asyncio.run(same_head(devnet.layout))
 
 
-@pytest.mark.parametrize("page", ALL, ids=lambda page: str(page.relative_to(ROOT)))
+def test_bash_completes_a_command_after_the_line_that_the_page_gives(tmp_path: Path) -> None:
+    # Calls the function that bash has registered, as the Tab key does.
+    press_tab = """
+        read -r function _ < <(complete -p twinledger | sed 's/.*-F //')
+        COMP_WORDS=(twinledger twin hi) COMP_CWORD=2
+        $function twinledger
+        echo "${COMPREPLY[@]}"
+    """
+    with terminal_in(tmp_path) as terminal:
+        terminal.type(block for block in typed(DOCS / "cli.md") if block.section == "completion")
+        terminal.type([Block(COMMANDS, press_tab), Block(OUTPUT, "history")])
+
+
+@pytest.mark.parametrize("page", ALL, ids=name_of)
 def test_no_command_is_in_a_code_block_that_the_tests_skip(page: Path) -> None:
-    programs = {
-        line.split()[0] for each in ALL for block in blocks_of(each) for line in block.lines
-    }
+    commands = [block for each in ALL for block in typed(each) if block.language == COMMANDS]
+    programs = {line.split()[0] for block in commands for line in block.lines}
     programs |= {"$", "sudo", "pip", "python", "systemctl", "docker"}
-    for block in fenced(page):
-        assert block.language in LANGUAGES
-        if block.language != COMMANDS:
+    for block in blocks_of(page):
+        assert block.language in {COMMANDS, PROGRAM, OUTPUT, *SKIPPED}
+        if block.language not in {COMMANDS, PROGRAM}:
             begun = {line.split()[0] for line in block.lines}
             assert not begun & programs, f"{page.name} has a command that is not in a block of sh"
 
 
-# The preconditions that pages state for the devnet.
+# The typist itself.
 
 
-async def utility_1_leads(devnet: Devnet) -> None:
-    """Sets up the devnet as docs/operations/node.md assumes."""
-    layout, deadline = devnet.layout, time.monotonic() + WITHIN_S
-    while (leader := await one_leader(layout)) != "utility-1":
-        assert time.monotonic() < deadline, f"{leader} leads on"
-        words = ("--node", leader, "--to", "utility-1", "--devnet", layout.path)
-        # It may have lost leadership, or kept it; then retry.
-        await asyncio.to_thread(run, "node", "transfer-leadership", *words)
+def type_page(text: str, folder: Path) -> None:
+    page = folder / "page.md"
+    page.write_text(text)
+    with terminal_in(folder) as terminal:
+        terminal.type(blocks_of(page))
+
+
+def test_the_folder_and_the_variables_last_from_block_to_block(tmp_path: Path) -> None:
+    (tmp_path / "other.md").write_text(
+        "# A\n```sh\nfalse\n```\n# Set up\n```sh\nmkdir a && cd a\nexport B=b\n```\n"
+    )
+    program = 'import os\nprint(os.path.basename(os.getcwd()), os.environ["B"])'
+    first = '[Set up](other.md#set-up "do this first")'
+    type_page(f"{first}\n```python\n{program}\n```\n```\na b\n```\n", tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("page", "complaint"),
+    [
+        ("```sh\nfalse | cat\ntrue\n```", "Exit code 1"),
+        ("```python\nraise SystemExit(3)\n```", "failed"),
+        ("```sh\necho one\n```\n```sh\necho two\n```\n```\none\n```", "promises"),
+    ],
+)
+def test_a_page_fails_with_a_command_or_a_promise(
+    page: str, complaint: str, tmp_path: Path
+) -> None:
+    with pytest.raises(AssertionError, match=complaint):
+        type_page(page, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("promised", "printed", "kept"),
+    [
+        ("a  b\n\nc", "before\n a b\nc\nafter", True),
+        ("a\nc", "a\nb\nc", False),
+        ("a\n...\nc", "a\nb\nb\nc", True),
+        ("lost 0", "lost 01", False),
+        ("lost 0", "not lost 0", False),
+        ("a … d", "a b c d", True),
+        ("block 5, 15 of 5.0", "block 77, 15 of 5.0", True),
+        ("block 5, 15 of 5.0", "block 5, 17 of 5.0", False),
+        ("block 5, 15 of 5.0", "block 5, 15 of 7.0", False),
+        ("head 71d378f8a79c2e78", "head 8902fef1aee229ba", True),
+        ("head 71d378f8a79c2e78", "head unknown", False),
+    ],
+)
+def test_only_the_parts_that_vary_may_differ(promised: str, printed: str, kept: bool) -> None:
+    assert Block(OUTPUT, promised, varying=("5",)).is_in(printed) == kept
 
 
 async def regulator_1_lied(devnet: Devnet) -> None:
-    """Sets up docs/operations/evidence.md: the others hold evidence; the liar is now honest."""
+    """Makes a witness lie until the others hold evidence, and then makes it honest again."""
     layout = devnet.layout
     *others, liar = layout.nodes
     assert liar.name == "regulator-1"
+    await certify(layout, "pump-1")
     process = devnet.process(liar)
     process.ask_to_stop()
     process.end(time.monotonic() + WITHIN_S)
@@ -173,6 +180,12 @@ async def regulator_1_lied(devnet: Devnet) -> None:
     await devnet.restart(liar.name)
 
 
+async def certify(layout: Layout, twin_id: str) -> None:
+    """Creates a twin, so that there is a certified history."""
+    async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
+        await ledger.submit(op.create_twin(twin_id), certified=True, timeout_seconds=WITHIN_S)
+
+
 async def convicted_at(layout: Layout, address: str) -> None:
     deadline = time.monotonic() + WITHIN_S
     async with connect(
@@ -181,6 +194,3 @@ async def convicted_at(layout: Layout, address: str) -> None:
         while not await ledger.evidence():
             assert time.monotonic() < deadline, f"{address} never has the evidence"
             await asyncio.sleep(0.1)
-
-
-BEFORE = {"node.md": utility_1_leads, "evidence.md": regulator_1_lied}

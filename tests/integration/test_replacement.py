@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.accounts import Accounts, check_counters, check_node, load, same_head
-from tests.integration.pages import OPERATIONS, Terminal, blocks_of
+from tests.integration.pages import OPERATIONS, Terminal, blocks_of, terminal_in
 from twinledger.client import Ledger, connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -36,9 +36,8 @@ def devnet(tmp_path: Path) -> Iterator[Devnet]:
 
 @pytest.fixture
 def terminal(tmp_path: Path) -> Iterator[Terminal]:
-    opened = Terminal(tmp_path)
-    yield opened
-    opened.close()
+    with terminal_in(tmp_path) as opened:
+        yield opened
 
 
 @pytest.mark.full
@@ -52,15 +51,17 @@ def test_a_lost_node_is_replaced_and_moved_by_its_members_admin_alone_under_load
 async def story(devnet: Devnet, terminal: Terminal) -> None:
     layout, accounts = devnet.layout, Accounts()
     lost = layout.node(LOST)
-    replacing, moving = blocks_of(OPERATIONS / "replace.md")
+    blocks = blocks_of(OPERATIONS / "replace.md")
+    replacing = [block for block in blocks if block.section == "another-node-in-its-place"]
+    moving = [block for block in blocks if block.section == "another-address"]
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
         async with load(ledger, accounts, CALLS):
             devnet.process(lost).kill()
             shutil.rmtree(layout.node_folder(lost) / "data")
-            await asyncio.to_thread(terminal.run, replacing)
+            await asyncio.to_thread(terminal.type, replacing)
             await voting(ledger, layout, NEW)
             before = await address_of(ledger, layout)
-            await asyncio.to_thread(terminal.run, moving)
+            await asyncio.to_thread(terminal.type, moving)
             assert await address_of(ledger, layout) != before
         others = replace(layout, nodes=tuple(n for n in layout.nodes if n != lost))
         height = await same_head(others)
