@@ -16,7 +16,6 @@ from twinledger.cli.shell.output import print_json, print_table, time_text
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
 from twinledger.client import Identity, Ledger, Member, Profile
 from twinledger.client.records.consortium import ConsortiumState
-from twinledger.files.user_files import replace_file
 from twinledger.maintenance.joining import JOIN_FILE, NewMember, make_join
 
 _JOIN_EXAMPLE = """
