@@ -63,7 +63,7 @@ def check_quorum(after: Consortium) -> None:
     able = sum(not node.disqualified for node in seats)
     needed = max(1, certificate_quorum(after.rules, len(seats)))
     if able < needed:
-        detail = f"only {able} members' nodes would cosign, {needed} must"
+        detail = f"only {able} members' nodes would sign, {needed} must"
         raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)
 
 

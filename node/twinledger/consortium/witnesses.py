@@ -67,7 +67,7 @@ class WitnessSet:
             if len({getattr(seat, part) for seat in self.seats}) != len(self.seats):
                 raise LedgerError(Code.CERTIFICATE_INVALID, "two witnesses share a name or a key")
         if self.quorum < 1:
-            raise LedgerError(Code.CERTIFICATE_INVALID, "no witness would have to sign")
+            raise LedgerError(Code.CERTIFICATE_INVALID, "nobody would have to sign")
 
     @cached_property
     def witnesses(self) -> tuple[Witness, ...]:
@@ -202,7 +202,7 @@ def seat_of(witness_set: WitnessSet, name: str) -> Witness:
     """
     seat = witness_set.by_name.get(name) or witness_set.by_member.get(member_of(name))
     if seat is None:
-        raise LedgerError(Code.CERTIFICATE_INVALID, f"{name} is no witness of this head")
+        raise LedgerError(Code.CERTIFICATE_INVALID, f"{name} was not entitled to sign it")
     return seat
 
 
@@ -218,9 +218,9 @@ def _checked(line: NoteLine, checkpoint: Checkpoint, witness_set: WitnessSet) ->
         chain = cosignature.endorsements
         endorsed_key = follow_chain(chain, seat.public_key, seat.admin_keys, checkpoint.origin)
         if endorsed_key != chain[-1].public_key:
-            raise LedgerError(Code.CERTIFICATE_INVALID, f"{line.name} shows no witness's key")
+            raise LedgerError(Code.CERTIFICATE_INVALID, f"{line.name} shows no key that may sign")
     elif line.name not in witness_set.by_name:
-        raise LedgerError(Code.CERTIFICATE_INVALID, f"{line.name} is no witness of this head")
+        raise LedgerError(Code.CERTIFICATE_INVALID, f"{line.name} was not entitled to sign it")
     try:
         check_cosignature(cosignature.key(seat.public_key), checkpoint, cosignature)
     except LedgerError:
@@ -240,7 +240,7 @@ def _check_distinct(cosignatures: Sequence[Cosignature], witness_set: WitnessSet
 def _read_head(note: SignedNote, origin: str) -> Checkpoint:
     checkpoint = Checkpoint.decode(note.text)
     if checkpoint.origin != origin:
-        raise LedgerError(Code.CERTIFICATE_INVALID, "the head is of another ledger")
+        raise LedgerError(Code.CERTIFICATE_INVALID, "they are for another ledger")
     if any(one.name >= other.name for one, other in pairwise(note.lines)):
         raise LedgerError(Code.CERTIFICATE_INVALID, "its lines are not in the order of names")
     return checkpoint

@@ -78,9 +78,10 @@ class Profile:
         try:
             return _read(tomllib.loads(path.read_text(encoding="utf-8")), path.resolve().parent)
         except OSError as error:
-            raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
+            raise LedgerError(Code.CONFIG_INVALID, f"profile {path}: {error.strerror}") from error
         except ValueError as error:
-            raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
+            detail = f"{path} is not a valid profile: {error}"
+            raise LedgerError(Code.CONFIG_INVALID, detail) from error
 
     @classmethod
     def of_genesis(cls, genesis: Genesis, *, insecure: bool = False) -> "Profile":
@@ -157,13 +158,13 @@ def _read(content: dict[str, Any], folder: Path) -> Profile:
     insecure, key = content.get("insecure", False), content.get("key")
     height, nodes = content.get("height", 0), content.get("nodes")
     if type(insecure) is not bool:
-        raise ValueError("insecure is true or false")
+        raise ValueError("insecure must be true or false")
     if type(height) is not int or height < 0:
-        raise ValueError("height is a whole number")
+        raise ValueError("height must be a whole number")
     if key is not None and not isinstance(key, str):
-        raise ValueError("key is the name of a file")
+        raise ValueError("key must be the name of a file")
     if not isinstance(nodes, list) or not nodes:
-        raise ValueError("nodes is a list of at least one")
+        raise ValueError("nodes must be a list of at least one")
     trusted = tuple(_node(node, f"nodes[{i}]", insecure) for i, node in enumerate(nodes))
     first = content.get("first_node", "")
     ids = [node.node_id for node in trusted]
@@ -174,14 +175,14 @@ def _read(content: dict[str, Any], folder: Path) -> Profile:
 
 def _node(content: Any, location: str, insecure: bool) -> TrustedNode:
     if not isinstance(content, dict):
-        raise ValueError(f"{location} is a table")  # noqa: TRY004 - a fault of the file
+        raise ValueError(f"{location} must be a table")  # noqa: TRY004 - a fault of the file
     _only(content, _NODE, f"{location}.")
     texts = [content.get(key) for key in ("id", "client_address", "peer_address")]
     if not all(isinstance(text, str) and text for text in texts):
         raise ValueError(f"{location} needs id, client_address and peer_address")
     certificates = content.get("certificates", [])
     if not isinstance(certificates, list) or (not certificates and not insecure):
-        raise ValueError(f"{location}.certificates is a list of at least one")
+        raise ValueError(f"{location}.certificates must be a list of at least one")
     decoded = tuple(_der(each, f"{location}.certificates") for each in certificates)
     node_id, client_address, peer_address = map(str, texts)
     return TrustedNode(node_id, client_address, peer_address, decoded)
@@ -196,11 +197,11 @@ def _only(content: dict[str, Any], allowed: frozenset[str], location: str) -> No
 def _hex(value: Any) -> bytes:
     if isinstance(value, str) and len(value) == 2 * _CHAIN_ID_BYTES:
         return bytes.fromhex(value)
-    raise ValueError("chain_id is 64 hex digits")
+    raise ValueError("chain_id must be 64 hex digits")
 
 
 def _der(value: Any, location: str) -> bytes:
     try:
         return base64.b64decode(value, validate=True)
     except (TypeError, binascii.Error) as error:
-        raise ValueError(f"{location} is base64: {error}") from error
+        raise ValueError(f"{location} must be base64: {error}") from error

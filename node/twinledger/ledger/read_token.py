@@ -24,6 +24,8 @@ LIFETIME_US: Final = 60_000_000
 CLOCK_SKEW_US: Final = 10_000_000
 """How far the caller's clock may be ahead of the node's."""
 TOKEN_BYTES_MAX: Final = 1024
+UNKNOWN_SIGNER: Final = "no identity is registered with this name and key"
+"""One detail for a wrong name and a wrong key, so that strangers cannot find out names."""
 BOOTSTRAP_METHOD: Final = "/twinledger.v1.ConsortiumService/GetConsortium"
 """The call by which a client learns the chain's id. Only its token may omit that id."""
 
@@ -110,7 +112,7 @@ class ReadToken:
         try:
             keys.verify(public_key, domains.READ_TOKEN + self.body, self.signature)
         except LedgerError:
-            raise LedgerError(Code.TOKEN_REFUSED, "its signer is unknown") from None
+            raise LedgerError(Code.TOKEN_REFUSED, UNKNOWN_SIGNER) from None
 
 
 def make_token(

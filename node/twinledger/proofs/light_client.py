@@ -33,7 +33,7 @@ def follow(raw: bytes, chain_id: bytes, trust: TrustState | None) -> TrustState:
     """
     bundle = Bundle.decode(raw)
     if not isinstance(bundle.claim, HeadClaim):
-        raise LedgerError(Code.PROOF_INVALID, "it does not prove a head")
+        raise LedgerError(Code.PROOF_INVALID, "it does not prove a state of the ledger")
     if trust is not None and trust.head is not None:
         _refuse_rollback_or_fork(bundle, trust, trust.head)
         if _is_same_head(bundle, trust.head):
@@ -42,7 +42,7 @@ def follow(raw: bytes, chain_id: bytes, trust: TrustState | None) -> TrustState:
             return trust
     updated = verify(raw, chain_id, trust).trusted
     if updated is None:
-        raise LedgerError(Code.PROOF_INVALID, "it does not prove a head")
+        raise LedgerError(Code.PROOF_INVALID, "it does not prove a state of the ledger")
     return updated
 
 
@@ -95,7 +95,7 @@ def _refuse_rollback_or_fork(bundle: Bundle, trust: TrustState, trusted_head: Ch
         case HeadAnchor(size=size, root=root) if (
             size == trusted_head.size and root != trusted_head.root
         ):
-            detail = f"the node has another history below size {size} than the head that is known"
+            detail = f"the node has another history in its first {size} blocks"
             raise LedgerError(Code.HEAD_CONFLICT, detail)
     if head.origin != trusted_head.origin:
         # Either a recovery opened another epoch, or it is another chain; `verify` decides.
@@ -104,7 +104,9 @@ def _refuse_rollback_or_fork(bundle: Bundle, trust: TrustState, trusted_head: Ch
         raise _rolled_back(f"it is of size {head.size}, below the known size {trusted_head.size}")
     if head.size == trusted_head.size and head.root != trusted_head.root:
         _check_certified(bundle.head.certificate, trust)
-        raise LedgerError(Code.HEAD_CONFLICT, f"two certified heads of size {head.size}")
+        raise LedgerError(
+            Code.HEAD_CONFLICT, f"members signed two versions of the first {head.size} blocks"
+        )
 
 
 def _check_certified(certificate: bytes, trust: TrustState) -> None:

@@ -105,7 +105,7 @@ async def test_an_unproven_recovery_explains_nothing(node, tmp_path) -> None:
 
     node.lie = lie
     async with connect(profile=standing_at(tmp_path, node, FORK + 1)) as ledger:
-        with refused(Code.HEAD_CONFLICT, "another history below size 8"):
+        with refused(Code.HEAD_CONFLICT, "another history in its first 8 blocks"):
             await ledger.twins.get("tank-1")
 
 

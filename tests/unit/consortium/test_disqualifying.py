@@ -205,7 +205,7 @@ def test_no_more_keys_are_disqualified_than_leave_a_quorum(members: int, most: i
     world = World.of(members)
     for liar in "abcdefghij"[:most]:
         convict(world, liar)
-    with refused(Code.QUORUM_IMPOSSIBLE, f"only {members - most - 1} members' nodes would cosign"):
+    with refused(Code.QUORUM_IMPOSSIBLE, f"only {members - most - 1} members' nodes would sign"):
         convict(world, "abcdefghij"[most])
     assert len(witness_set(world.consortium).witnesses) >= witness_set(world.consortium).quorum
 

@@ -99,11 +99,11 @@ GOOD = lines(*NAMES)
     ("raw", "why"),
     [
         (note(*GOOD[:3], lines(NAMES[3], head=OTHER)[0]), "signature of utility"),
-        (note(*GOOD[:3], *lines("zoo/1")), "zoo/1 is no witness"),
+        (note(*GOOD[:3], *lines("zoo/1")), "zoo/1 was not entitled to sign"),
         (note(*GOOD[:3], GOOD[2]), "order"),
         (note(*GOOD[:2], GOOD[3], GOOD[2]), "order"),
         (note(log_line(witness_key(NAMES[0]), HEAD), *GOOD), "order"),
-        (note(*GOOD[:3], log_line(witness_key(NAMES[0]), HEAD)), "no witness"),
+        (note(*GOOD[:3], log_line(witness_key(NAMES[0]), HEAD)), "not entitled"),
         (note(*GOOD[:3], NoteLine(NAMES[3], GOOD[0].key_id, GOOD[0].signature)), "another key"),
         (note(*GOOD[:3], NoteLine(NAMES[3], GOOD[3].key_id, GOOD[0].signature)), "signature of"),
         (note(*GOOD[:3], NoteLine(NAMES[3], GOOD[3].key_id, b"short")), "length"),
@@ -148,7 +148,7 @@ def test_no_member_and_no_key_signs_twice(witnesses: tuple[Witness, ...]):
 
 
 def test_a_set_of_which_nobody_must_sign_certifies_nothing():
-    with refused(Code.CERTIFICATE_INVALID, "no witness"):
+    with refused(Code.CERTIFICATE_INVALID, "nobody would have to sign"):
         WitnessSet(SET.witnesses, 0)
 
 

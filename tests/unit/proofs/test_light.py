@@ -120,7 +120,7 @@ def test_another_certified_head_of_the_known_size_is_a_conflict(size: int):
     other = other_since(size - 1, 1)
     with refused(Code.HEAD_CONFLICT):
         follows(grown(), head(other, since=size), known)
-    with refused(Code.HEAD_CONFLICT, f"two certified heads of size {size}"):
+    with refused(Code.HEAD_CONFLICT, f"two versions of the first {size}"):
         follows(grown(), begun_at(head(other, since=size), known), known)
 
 
@@ -135,7 +135,7 @@ def test_another_head_of_the_known_size_that_no_quorum_signed_is_no_conflict():
 
 def test_a_larger_head_of_another_history_is_a_conflict():
     known, other = trust_at(grown(), 9), other_since(8, 4)
-    with refused(Code.HEAD_CONFLICT, "another history below size 9"):
+    with refused(Code.HEAD_CONFLICT, "another history in its first 9 blocks"):
         follows(grown(), head(other, since=9), known)
     with refused(Code.PROOF_CONSISTENCY):
         follows(grown(), begun_at(head(other, since=9), known), known)

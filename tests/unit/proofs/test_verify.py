@@ -165,7 +165,7 @@ def test_a_disqualified_key_may_sign_the_change_that_removes_it_and_nothing_late
     assert (proven.quorum, proven.witnesses) == (3, 3)
     bundle = Bundle.decode(raw)
     by_all = replace(bundle.head, certificate=certified_by_all(ledger))
-    with refused(Code.CERTIFICATE_INVALID, "plant/plant-1 is no witness"):
+    with refused(Code.CERTIFICATE_INVALID, "plant/plant-1 was not entitled to sign"):
         verify(replace(bundle, head=by_all).encode(), ledger.genesis.chain_id)
 
 
@@ -223,7 +223,7 @@ def test_silence_is_refused_for_a_twin_that_was_updated():
         builder.silence_claim(PUMP, 3, 9)
     claim = builder.silence_claim(PUMP, 5, 9)
     earlier = builder.twin_claim(PUMP, 3).twin
-    with refused(Code.PROOF_SILENCE, "history head changed"):
+    with refused(Code.PROOF_SILENCE, "history changed"):
         verify(builder.bundle(replace(claim, first=earlier)), CHAIN_ID)
     with refused(Code.PROOF_SILENCE, "before the last"):
         verify(builder.bundle(replace(claim, first=claim.last)), CHAIN_ID)

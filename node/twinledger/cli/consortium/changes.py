@@ -103,7 +103,9 @@ def _changed(numbers: tuple[str, ...]) -> ChangeRules:
         into = rules if name in RULE_RANGES else limits
         if name not in RULE_RANGES.keys() | RANGES.keys() or not number.isdecimal():
             names = ", ".join((*RULE_RANGES, *RANGES))
-            raise LedgerError(Code.BAD_REQUEST, f"{text!r} is not NAME=N; there are {names}")
+            raise LedgerError(
+                Code.BAD_REQUEST, f"{text!r} is not NAME=NUMBER; the names are {names}"
+            )
         into[name] = int(number)
     return ChangeRules(tuple(sorted(rules.items())), tuple(sorted(limits.items())))
 

@@ -60,7 +60,8 @@ twinledger identity add utility/gateway-1 --role device --public-key 64HEX --pro
     "--role",
     type=click.Choice(_ROLES),
     required=True,
-    help="Its role, which decides what it may do (docs/operations/access.md).",
+    help="An admin acts for the member, an operator creates and changes its twins, a device"
+    " updates them, and an auditor only reads.",
 )
 @click.option("--public-key", metavar="HEX", help="Its public key, as keygen shows it.")
 @click.option("--key-proof", metavar="HEX", help="Required for an admin, as keygen shows it.")

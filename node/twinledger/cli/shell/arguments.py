@@ -8,7 +8,7 @@ import click
 
 from twinledger.client.wire import PropertyValue, microseconds
 from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, LedgerError, summary_of
+from twinledger.ledger.errors import Code, LedgerError
 
 
 def value_of(text: str) -> PropertyValue:
@@ -34,7 +34,7 @@ def assignments(texts: Iterable[str]) -> dict[str, PropertyValue]:
     for text in texts:
         path, equals, value = text.partition("=")
         if not equals:
-            raise click.UsageError(f"{text!r} is not PATH=VALUE")
+            raise click.UsageError(f"{text!r} is not PATH=VALUE, such as flow=12.5")
         if path in values:
             raise click.UsageError(f"{path} is given twice")
         values[path] = value_of(value)
@@ -66,7 +66,8 @@ def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) 
             else microseconds(datetime.fromisoformat(text))
         )
     except (ValueError, LedgerError) as error:
-        raise click.BadParameter(f"{text!r}: {summary_of(error)}") from error
+        message = f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC)"
+        raise click.BadParameter(message) from error
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:
@@ -80,5 +81,7 @@ def hex_bytes(text: str, size: int, name: str) -> bytes:
     except ValueError:
         decoded = b""
     if len(decoded) != size:
-        raise LedgerError(Code.BAD_REQUEST, f"{name} is {2 * size} hex digits, not {text!r}")
+        raise LedgerError(
+            Code.BAD_REQUEST, f"{name} must be {2 * size} hex digits (0-9, a-f), not {text!r}"
+        )
     return decoded

@@ -27,7 +27,7 @@ from twinledger.ledger.catalogue.steps import PROGRAM, Step
 from twinledger.ledger.errors import Code, LedgerError
 
 _UNCERTIFIED_WARNING: Final = (
-    "Warning: what can be proven is old. A node has executed height {}, but not enough members' "
+    "Warning: what can be proven is old. A node has reached block {}, but not enough members' "
     "nodes have signed it yet; `{}` names those that are silent."
 )
 _LEADER_SECONDS: Final = 2.0
@@ -234,23 +234,19 @@ def find_target(devnet: Path | None, identity: str | None, profile: Path | None)
     """Returns the target that the options name, or else the environment.
 
     Raises:
-        LedgerError: CONFIG_INVALID if neither names one, or if it is invalid.
+        LedgerError: NO_LEDGER_NAMED if neither names one, CONFIG_INVALID if it is invalid.
         click.UsageError: both a devnet and a profile are named.
     """
     if devnet is None and profile is None:
         devnet, profile = _from_environment(DEVNET_VARIABLE), _from_environment(PROFILE_VARIABLE)
     if devnet is not None and profile is not None:
-        raise click.UsageError("name a devnet or a profile, not both")
+        raise click.UsageError("use --devnet or --profile, not both")
     if devnet is not None:
         return _of_devnet(devnet, identity)
     if profile is None:
-        raise LedgerError(
-            Code.CONFIG_INVALID,
-            "no node is named: use --devnet DIR, --profile FILE, or the environment"
-            f" ({DEVNET_VARIABLE} or {PROFILE_VARIABLE})",
-        )
+        raise LedgerError(Code.NO_LEDGER_NAMED)
     if identity is not None:
-        raise click.UsageError("--as goes with a devnet; a profile names its key itself")
+        raise click.UsageError("--as works only with --devnet; a profile names its own key file")
     trusted = Profile.load(profile)
     identity_of_key = Identity.load(trusted.key, ask_passphrase) if trusted.key else None
     return Target(trusted, identity_of_key, file=profile)

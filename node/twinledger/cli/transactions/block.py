@@ -38,7 +38,7 @@ def get(height: str, as_json: bool, connection: Connection) -> None:
     HEIGHT is the block's number; block 0 founded the ledger. `head` stands for the newest block.
     """
     if height != _HEAD and not height.isdecimal():
-        raise LedgerError(Code.BAD_REQUEST, f"a height is a number or head, not {height!r}")
+        raise LedgerError(Code.BAD_REQUEST, f"give a block's number or `head`, not {height!r}")
 
     async def work(ledger: Ledger) -> Block:
         return await ledger.block((await ledger.head()).height if height == _HEAD else int(height))

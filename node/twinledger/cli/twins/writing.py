@@ -116,6 +116,8 @@ def set_properties(
 
     Deletions come first, then values, increments, and desired values.
     """
+    if not (values or desired or delete or increment):
+        raise click.UsageError("say what to change, such as flow=12.5")
     changes = operations.changes_of(
         assignments(values), assignments(desired), delete, amounts(increment)
     )

@@ -13,6 +13,7 @@
 """
 
 import asyncio
+import re
 from collections.abc import Coroutine, Iterable
 from contextlib import suppress
 from typing import Any, Final, TypeVar, cast
@@ -228,7 +229,7 @@ def from_rpc(error: grpc.aio.AioRpcError, address: str) -> LedgerError:
         f"{address}: {error.details() or error.code().name}", _MESSAGE_LENGTH_MAX
     )
     if (error.details() or "").startswith(_NEVER_SENT):
-        return NotReached(Code.CONNECTION_LOST, description)
+        return NotReached(Code.CONNECTION_LOST, _without_repetition(description, address))
     if error.code() in _CONNECTION_STATUSES:
         return LedgerError(Code.CONNECTION_LOST, description)
     if error.code() is grpc.StatusCode.RESOURCE_EXHAUSTED:
@@ -237,6 +238,12 @@ def from_rpc(error: grpc.aio.AioRpcError, address: str) -> LedgerError:
         return LedgerError(Code.TOO_LARGE if too_large else Code.OVERLOADED, description)
     # Not one of our nodes, or not this version of the service.
     return LedgerError(Code.BAD_REQUEST, description)
+
+
+def _without_repetition(description: str, address: str) -> str:
+    """Shortens gRPC's account of a failed connection, which says each thing twice."""
+    repeated = rf" to all addresses; last error: \w+(: ipv[46]:{re.escape(address)})?"
+    return re.sub(rf"{repeated}(: Failed to connect to remote host)?", "", description)
 
 
 def is_unread(failure: LedgerError) -> bool:

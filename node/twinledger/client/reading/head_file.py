@@ -45,7 +45,8 @@ class HeadFile:
         try:
             trust = trusted_head(raw)
         except LedgerError as error:
-            detail = f"{self.path} is no proof of a head ({error.detail or error.message}); move it"
+            detail = f"{self.path}, which records what you have verified, is not valid"
+            detail += f" ({error.detail or error.message}); move it"
             raise LedgerError(Code.CONFIG_INVALID, f"{detail} away only if you know why") from error
         if trust.chain_id != chain_id:
             raise LedgerError(Code.WRONG_CHAIN, f"{self.path} is for chain {trust.chain_id.hex()}")

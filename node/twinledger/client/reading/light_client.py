@@ -306,7 +306,7 @@ class LightClient:
                     node, light_client.follow, raw, self.session.chain_id, previous
                 )
             if trust.size <= required_height:
-                detail = f"{node.address} proves no head above height {required_height}"
+                detail = f"{node.address} cannot yet prove anything after block {required_height}"
                 raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
             bundle = Bundle.decode(raw)
             certificate, claim = bundle.head.certificate, cast("HeadClaim", bundle.claim)
@@ -322,7 +322,7 @@ class LightClient:
             heads.append(proven_head)
             if proven_head.is_old:
                 when = f"{age:.0f} s ago" if age > 0 else f"{-age:.0f} s in the future"
-                detail = f"{node.address}: its newest head was signed {when}"
+                detail = f"{node.address}: its newest state was signed {when}"
                 raise LedgerError(Code.HEAD_ROLLED_BACK, detail)
             if question is None or not answer.claim:
                 return proven_head

@@ -190,7 +190,7 @@ class VerifiedReads:
         if height > self._light.certified_height and height > (
             newest := await self._light.height()
         ):
-            detail = f"the newest certified height is {newest}"
+            detail = f"the newest that members signed is block {newest}"
             raise LedgerError(Code.BLOCK_NOT_FOUND, detail)
         proven = block_of(
             (await self._light.ask(proofs.block(height), timeout_seconds, at_head=False)).claim

@@ -6,12 +6,12 @@ from twinledger.ledger.catalogue.entry import DOWN, FULL, UNKNOWN_CALLER, Entry
 CALLERS: dict[Code, Entry] = {
     Code.TOKEN_MISSING: Entry(
         "The request does not say who is asking, because no key signed it",
-        "Name your key: --as or a profile on the command line, identity= in the Python SDK. Other"
-        " gRPC clients send a signed read token.",
+        'Name your key file: put the line key = "FILE" at the top of your profile, or use'
+        " identity= in the Python SDK. Other gRPC clients send a signed read token.",
         UNKNOWN_CALLER,
     ),
     Code.TOKEN_REFUSED: Entry(
-        "The node does not accept the signature (token) that says who is asking",
+        "The node does not accept who is asking",
         "Use a key that an admin of your member has registered, and this ledger's profile. A"
         " program that makes its own tokens needs one for each ledger, node and method.",
         UNKNOWN_CALLER,

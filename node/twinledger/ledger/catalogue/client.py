@@ -5,6 +5,13 @@ from twinledger.ledger.catalogue.entry import DOWN, MISSING, STATE, UNKNOWN_CALL
 from twinledger.ledger.catalogue.steps import Step
 
 CLIENT: dict[Code, Entry] = {
+    Code.NO_LEDGER_NAMED: Entry(
+        "The command does not say which ledger to use",
+        "Add --profile with the profile file that your admin gave you, or --devnet with the folder"
+        " of a trial ledger; TWINLEDGER_PROFILE or TWINLEDGER_DEVNET sets it for all commands. To"
+        f" start a trial ledger: {Step.START_DEVNET}.",
+        STATE,
+    ),
     Code.CONNECTION_LOST: Entry(
         "The node could not be reached, or the connection broke",
         "Check that the node runs and that its address is right, or name another node. Sending"

@@ -117,13 +117,13 @@ NODE: dict[Code, Entry] = {
         STATE,
     ),
     Code.CONFIG_INVALID: Entry(
-        "The configuration is not valid",
-        "Correct the setting that the message names.",
+        "A file, folder or setting cannot be used",
+        "Check the one that the message names, correct it, and try again.",
         INVALID,
     ),
     Code.GENESIS_INVALID: Entry(
-        "The genesis file, which founds the ledger, is not valid",
-        "Get the file again from another member; it must not differ by a byte.",
+        "The genesis file, which founds the ledger, cannot be used",
+        "Check the file's name. If it is right, get an exact copy from another member.",
         INVALID,
     ),
     Code.GENESIS_MISMATCH: Entry(

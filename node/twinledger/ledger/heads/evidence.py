@@ -204,16 +204,18 @@ def _check(evidence: Evidence, public_key: bytes, origin: str) -> None:
     if evidence.public_key != public_key:
         raise LedgerError(Code.EVIDENCE_INVALID, "it is about another key")
     if public_key not in (smaller.public_key, larger.public_key):
-        raise LedgerError(Code.EVIDENCE_INVALID, "the key signed neither of its heads")
+        raise LedgerError(Code.EVIDENCE_INVALID, "the key signed neither of its two versions")
     if second.origin != origin:
         raise LedgerError(Code.EVIDENCE_INVALID, "it is about another ledger")
     if _rank(smaller) >= _rank(larger):
-        raise LedgerError(Code.EVIDENCE_INVALID, "its heads are the same or in the wrong order")
+        raise LedgerError(
+            Code.EVIDENCE_INVALID, "its two versions are the same or in the wrong order"
+        )
     smaller.check()
     larger.check()
     verify_consistency(evidence.root_within, first.size, second.root, second.size, evidence.path)
     if evidence.root_within == first.root:
-        raise LedgerError(Code.EVIDENCE_INVALID, "its heads are consistent")
+        raise LedgerError(Code.EVIDENCE_INVALID, "its two versions do not contradict each other")
 
 
 def _rank(claim: Claim) -> tuple[int, bytes]:

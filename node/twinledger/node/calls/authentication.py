@@ -12,7 +12,7 @@ from typing import Final
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.read_token import METADATA_KEY, ReadToken
+from twinledger.ledger.read_token import METADATA_KEY, UNKNOWN_SIGNER, ReadToken
 from twinledger.ledger.roles import Role
 from twinledger.node.calls.intake import CallSender
 from twinledger.node.calls.methods import Audience, require_audience
@@ -91,9 +91,9 @@ class Authenticator:
 
     def _unknown_signer(self) -> LedgerError:
         if self.known_height and (self.chain.applied_height or 0) < self.known_height:
-            detail = "it still fetches the chain, and does not know who signed the token"
+            detail = "it is still catching up, and does not know the caller yet"
             return LedgerError(Code.HEIGHT_NOT_REACHED, detail)
-        return LedgerError(Code.TOKEN_REFUSED, "its signer is unknown")
+        return LedgerError(Code.TOKEN_REFUSED, UNKNOWN_SIGNER)
 
     def _check_time(self, token: ReadToken) -> None:
         try:

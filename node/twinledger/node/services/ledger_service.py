@@ -205,7 +205,7 @@ class LedgerService:
                 await self.feed.certified(height)
         except TimeoutError:
             newest = self.feed.certified_height
-            detail = f"height {height} is not certified yet, the newest certified is {newest}"
+            detail = f"the members have signed up to block {newest}, not yet block {height}"
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail) from None
 
     @rpc(Audience.IDENTITIES, FIELDS)

@@ -189,7 +189,7 @@ class Builder:
         if height is None:
             return newest
         if not 0 <= height <= newest:
-            detail = f"height {height}, the newest certified one is {newest}"
+            detail = f"block {height}; the newest that members signed is {newest}"
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
         return height
 

@@ -224,4 +224,4 @@ class ChangePaths:
 
 
 def _missing(size: int) -> LedgerError:
-    return LedgerError(Code.NOT_CERTIFIED, f"the change of the witnesses at height {size - 1}")
+    return LedgerError(Code.NOT_CERTIFIED, f"the change of signers in block {size - 1}")

@@ -59,7 +59,7 @@ def _check_complete(claim: HistoryClaim, twin: TwinRecord) -> None:
         location = (update.transaction, update.operation, update.height, update.time)
         history_head = next_head(history_head, claim.id, version, *location)
     if history_head != twin.history_head:
-        raise LedgerError(Code.PROOF_HISTORY, "its updates lead to another history head")
+        raise LedgerError(Code.PROOF_HISTORY, "its updates do not add up to the twin's history")
 
 
 def _checked_transactions(claim: HistoryClaim) -> dict[bytes, tuple[str, ...]]:

@@ -64,7 +64,7 @@ def _record(leaf: DisclosedLeaf) -> dict[str, Any]:
             }
             return {"origin": origin, **{str(name): item for name, item in rest.items()}}
         case _:
-            raise LedgerError(Code.PROOF_PROPERTY, "a leaf's record is malformed")
+            raise LedgerError(Code.PROOF_PROPERTY, "an entry's record is malformed")
 
 
 def _microseconds(time: CanonicalValue) -> int | None:

@@ -42,7 +42,7 @@ def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of a head: its newest block, and the consortium after it."""
     header = check_included(head, claim.block)
     if header.height != head.height:
-        raise LedgerError(Code.PROOF_INCLUSION, "the block is not the head's newest")
+        raise LedgerError(Code.PROOF_INCLUSION, "the block is not the newest that was signed")
     consortium = read_consortium(header, claim.consortium)
     members = ", ".join(member.name for member in consortium.members)
     statements = (
@@ -85,7 +85,7 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
         if claim.leaf is None:
             verify_no_leaf(twin.property_root, claim.key, proof)
         elif claim.leaf.key != claim.key:
-            raise LedgerError(Code.PROOF_PROPERTY, "the leaf is another key's")
+            raise LedgerError(Code.PROOF_PROPERTY, "it proves another entry")
         else:
             verify_leaf(twin.property_root, leaves.twin_leaf(claim.leaf), proof)
     key, leaf = (
@@ -124,7 +124,7 @@ def check_silence(claim: SilenceClaim, head: Checkpoint) -> CheckedClaim:
     if first_header.height >= header.height:
         raise LedgerError(Code.PROOF_SILENCE, "the first block is not before the last")
     if (first.version, first.history_head) != (last.version, last.history_head):
-        raise LedgerError(Code.PROOF_SILENCE, "its version or history head changed")
+        raise LedgerError(Code.PROOF_SILENCE, "its version or history changed")
     statements = (
         f"{_after(first_header)} twin {claim.id} was at version {last.version}.",
         f"{_after(header)} it still was: in between it had no update at all.",
@@ -161,7 +161,7 @@ def whole_twin(
     header, twin = checked_twin(twin_id, twin_proof, head)
     tree_leaves: list[TwinLeaf] = [leaves.twin_leaf(leaf) for leaf in disclosed]
     if tree_leaves != sorted(tree_leaves):
-        raise LedgerError(Code.PROOF_PROPERTY, "its leaves are not in the order of keys")
+        raise LedgerError(Code.PROOF_PROPERTY, "its entries are not in the order of keys")
     with errors_as(Code.PROOF_PROPERTY):
         verify_leaves(twin.property_root, tree_leaves)
     return header, twin, leaves.leaves_json(disclosed)

@@ -219,7 +219,7 @@ def test_an_admins_key_cannot_serve_as_a_witness_key():
     made = endorsed(admin_of(3), new_admin, name_of(103), admin_of(3))
     signatures = [signed(number, HEAD).cosignature for number in (0, 1, 103)]
     signatures[2] = replace(signatures[2], endorsements=tuple(made.values()))
-    with refused(Code.CERTIFICATE_INVALID, "no witness"):
+    with refused(Code.CERTIFICATE_INVALID, "no key that may sign"):
         checked(certify(known, HEAD, signatures).raw, known, ORIGIN)
 
 
