@@ -106,7 +106,9 @@ def test_a_fault_at_start_has_its_code_and_its_exit(folder, fault):
     ended = start(folder)
     assert ended.returncode == exit_code
     code = fault.partition(" ")[0]
-    assert f"{code}: " in ended.stderr
+    lines = [json.loads(line) for line in ended.stderr.splitlines()]
+    assert (lines[-1]["level"], lines[-1]["code"]) == ("error", code)
+    assert lines[-1]["message"].startswith(f"{code}: ")
     assert "Traceback" not in ended.stderr
 
 

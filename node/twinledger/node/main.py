@@ -7,12 +7,15 @@ this program, 74 the disk failed, 75 temporary (disk full, too many files open),
 import asyncio
 import faulthandler
 import gc
+import json
 import logging
 import signal
 import sys
+import time
 from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, TextIO
 
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
@@ -20,7 +23,8 @@ from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load
-from twinledger.node.logs import configure_logs
+from twinledger.node.log_relay import log_line
+from twinledger.node.logs import capture_output, configure_logs
 from twinledger.node.open_files import raise_limit
 from twinledger.node.running import RunningNode
 from twinledger.storage.disk.failure import StorageFailure
@@ -29,6 +33,9 @@ from twinledger.storage.folder.last_exit import LastExit
 
 _SWITCH_INTERVAL_S: Final = 0.0005
 """How soon a busy thread yields the interpreter to the event loop. Python's default is 5 ms."""
+
+_CALLS_END_S: Final = 5.0
+"""Cancelled calls end within moments; this only keeps a faulty one from holding up the stop."""
 
 EX_DATAERR: Final = 65
 EX_SOFTWARE: Final = 70
@@ -78,8 +85,9 @@ def run(
         configuration = load(config_path)
         peer_profile = Profile.load(peers) if peers else None
     except LedgerError as error:
-        return _report(_last_exit_of(error))
-    configure_logs(configuration.node.id, configuration.log.level)
+        return _report(_last_exit_of(error), "", sys.stderr)
+    log = capture_output(configuration.node.id)
+    configure_logs(configuration.node.id, configuration.log.level, log)
     # A crash in a library ends the process silently. This leaves its stack in the log.
     faulthandler.enable()
     raise_limit()
@@ -97,7 +105,7 @@ def run(
             folder.write_last_exit(last_exit)
     except (LedgerError, StorageFailure) as error:
         last_exit = _last_exit_of(error)
-    return _report(last_exit)
+    return _report(last_exit, configuration.node.id, log)
 
 
 def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
@@ -127,6 +135,16 @@ async def _run(start: Callable[[], Awaitable[RunningNode]]) -> None:
             again = await node.run_until(stop)
         finally:
             await node.close()
+            await _await_calls()
+
+
+async def _await_calls() -> None:
+    """Lets the tasks of cancelled calls end. gRPC's `stop` returns before they have.
+
+    `asyncio.run` would cancel them a second time, which gRPC logs as a failure.
+    """
+    if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+        await asyncio.wait(tasks, timeout=_CALLS_END_S)
 
 
 def _freeze_garbage_collection() -> None:
@@ -155,7 +173,12 @@ def _last_exit_of(error: BaseException) -> LastExit:
     return LastExit(error.code, error.message, error.next_step, exit_code, machine_us())
 
 
-def _report(last_exit: LastExit) -> int:
+def _report(last_exit: LastExit, node_id: str, log: TextIO) -> int:
+    """Writes why the node failed, as a plain sentence only to a terminal; returns the exit code."""
     if last_exit.exit_code:
-        sys.stderr.write(f"{last_exit.code}: {last_exit.sentence} {last_exit.next_step}\n")
+        text = f"{last_exit.code}: {last_exit.sentence} {last_exit.next_step}"
+        line = log_line(time.time(), "error", node_id, "node.main", text) | {"code": last_exit.code}
+        # The log may be on the disk that failed. The exit code still says what happened.
+        with suppress(OSError):
+            print(text if log.isatty() else json.dumps(line), file=log, flush=True)
     return int(last_exit.exit_code)
