@@ -8,5 +8,6 @@ alone and never listens beyond 127.0.0.1. It cannot run a consortium on several 
 needs Linux (/proc).
 
 Read in this order: ``layout`` (the folder's files), ``creation`` (making the folder), ``process``
-(one node's process), ``status`` (asking the nodes), ``control`` (up, kill, restart, down).
+(one node's process), ``status`` (asking the nodes), ``following`` (nodes that join and leave),
+``control`` (up, kill, restart, down).
 """

@@ -1,15 +1,25 @@
-"""Starts, stops, kills and restarts a devnet's nodes, and keeps its profile up to date."""
+"""Starts, stops, kills and restarts a devnet's nodes, and keeps its files up to date."""
 
 import asyncio
+import signal
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
-from typing import Final
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final, Self
 
 from twinledger.client import connect
-from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry, profile_path
-from twinledger.devnet.process import NodeProcess
+from twinledger.client.records.consortium import ConsortiumState
+from twinledger.devnet.following import (
+    as_on_ledger,
+    newest_state,
+    nodes_on_chain,
+    with_node,
+    with_running_nodes,
+)
+from twinledger.devnet.layout import DEFAULT_IDENTITY, FILE_NAME, Layout, NodeEntry, profile_path
+from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
@@ -36,16 +46,63 @@ class DownReport:
 
 @dataclass(frozen=True, slots=True)
 class Devnet:
-    """A devnet's nodes as processes."""
+    """A devnet's nodes as processes.
+
+    Attributes:
+        layout: The folder and its nodes.
+        with_peers: Whether nodes start with the devnet's profile as `--peers`, so that they find
+            the others also if those joined or changed certificates while they were down.
+    """
 
     layout: Layout
+    with_peers: bool = False
+
+    @classmethod
+    def open(cls, folder: Path) -> Self:
+        """Returns the devnet in a folder, after adding the nodes that were started by hand.
+
+        Raises:
+            LedgerError: CONFIG_INVALID or FORMAT_UNKNOWN.
+        """
+        saved = Layout.load(folder)
+        if (layout := with_running_nodes(saved)) != saved:
+            layout.save()
+        return cls(layout, with_peers=True)
+
+    def add(self, folder: Path) -> tuple[Self, NodeEntry]:
+        """Records the node in a folder as part of the devnet; returns the new devnet and the node.
+
+        Raises:
+            LedgerError: as `following.with_node` does.
+        """
+        layout, node = with_node(self.layout, folder)
+        layout.save()
+        return replace(self, layout=layout), node
+
+    def follow(self, views: Sequence[NodeView]) -> tuple[Self, list[NodeView]]:
+        """Records what the nodes say of the ledger; returns the new devnet and its nodes' views."""
+        layout = as_on_ledger(self.layout, views)
+        if layout != self.layout or layout.default_member != self.layout.default_member:
+            layout.save()
+        if state := newest_state(views):
+            _avoid_former_nodes(layout, state)
+        by_name = {view.entry.name: view for view in views}
+        current = [replace(by_name[node.name], entry=node) for node in layout.nodes]
+        return replace(self, layout=layout), current
+
+    async def look(self) -> tuple[Self, list[NodeView]]:
+        """Asks the nodes, and then does as `follow`."""
+        return self.follow(await view_nodes(self.layout))
 
     def process(self, node: NodeEntry) -> NodeProcess:
         """Returns the process of a node."""
         return NodeProcess(self.layout.node_folder(node))
 
     async def up(self, ready_seconds: float = READY_SECONDS) -> list[NodeView]:
-        """Starts every node that is down; returns when all answer and follow one leader.
+        """Starts every node that is down; returns when those on the ledger follow one leader.
+
+        Only running nodes can say who is on the ledger. So a node that left it since the last
+        `follow` is started once more, but nothing waits for it.
 
         Raises:
             LedgerError: a node stopped (with the node's error code) or did not answer in time. The
@@ -54,34 +111,44 @@ class Devnet:
         started_us = time.time_ns() // 1000
         for node in self.layout.nodes:
             if self.process(node).pid is None:
-                self.process(node).start()
-        return await self._wait_until(
-            _all_follow_one_leader, self.layout.nodes, ready_seconds, started_us
-        )
+                self._start(node)
+        return await self._wait_until(_all_follow_one_leader, _on_ledger, ready_seconds, started_us)
+
+    def _start(self, node: NodeEntry) -> None:
+        """Starts a node. One whose folder is gone stays down, which `_wait_until` reports."""
+        peers = ("--peers", str(profile_path(self.layout.path))) if self.with_peers else ()
+        if self.process(node).folder.is_dir():
+            self.process(node).start((*PROGRAM, *peers))
 
     async def _wait_until(
         self,
         ready: Callable[[Sequence[NodeView]], bool],
-        nodes: Sequence[NodeEntry],
+        select: Callable[[Sequence[NodeView]], list[NodeView]],
         ready_seconds: float,
         since_us: int,
     ) -> list[NodeView]:
-        names = {node.name for node in nodes}
         deadline = time.monotonic() + ready_seconds
         while True:
             views = await view_nodes(self.layout)
-            wanted = [view for view in views if view.entry.name in names]
+            wanted, late = select(views), time.monotonic() > deadline
             if ready(wanted):
                 return views
-            for view in wanted:
-                if view.pid is None:
-                    raise self._stopped(view.entry, since_us)
-            if time.monotonic() > deadline:
+            stopped = [view.entry for view in wanted if view.pid is None]
+            # A node that is still starting may yet say that the stopped one has left the ledger.
+            if stopped and (late or _all_answer([view for view in wanted if view.pid])):
+                raise self._stopped(stopped[0], since_us)
+            if late:
                 raise self._not_ready(wanted, ready_seconds)
             await asyncio.sleep(_POLL_SECONDS)
 
     def _stopped(self, node: NodeEntry, since_us: int) -> LedgerError:
         process = self.process(node)
+        if not process.folder.is_dir():
+            detail = (
+                f"the folder of {node.name}, {process.folder}, is gone; a node that is lost is"
+                " replaced (docs/operations/replace.md)"
+            )
+            return LedgerError(Code.CONFIG_INVALID, detail)
         detail = f"{node.name} stopped; its log {process.log} ends: {process.log_tail().strip()}"
         last = DataFolder.last_exit(process.folder / "data")
         code = Code.INTERNAL
@@ -120,7 +187,8 @@ class Devnet:
         Raises:
             LedgerError: NO_SUCH_NODE when there is none, or it is down; NO_LEADER.
         """
-        node = await self.resolve(name)
+        retired = [each for each in self.layout.retired if each.name == name]
+        node = retired[0] if self._running(retired) else await self.resolve(name)
         self.process(node).kill()
         return node
 
@@ -135,10 +203,14 @@ class Devnet:
         process.ask_to_stop()
         process.end(time.monotonic() + STOP_SECONDS)
         started_us = time.time_ns() // 1000
-        process.start()
+        self._start(node)
+
+        def alone(views: Sequence[NodeView]) -> list[NodeView]:
+            return [view for view in views if view.entry == node]
+
         # Do not wait for a leader: a restart must also work while too few nodes are up to elect
         # one.
-        await self._wait_until(_all_answer, [node], ready_seconds, started_us)
+        await self._wait_until(_all_answer, alone, ready_seconds, started_us)
         return node
 
     async def drain(self, node: NodeEntry, ready_seconds: float = READY_SECONDS) -> None:
@@ -164,8 +236,8 @@ class Devnet:
                     await operated.take_writes()
                 raise
 
-    async def rolling_restart(self, ready_seconds: float = READY_SECONDS) -> None:
-        """Drains and restarts every node, one after the other.
+    async def rolling_restart(self, ready_seconds: float = READY_SECONDS) -> list[NodeEntry]:
+        """Drains and restarts every node on the ledger, one after the other, and returns them.
 
         Writes continue meanwhile and no client call fails. Stops at the first node that cannot be
         drained or does not come back.
@@ -173,19 +245,70 @@ class Devnet:
         Raises:
             LedgerError: as `drain` and `restart` do.
         """
-        for node in self.layout.nodes:
+        nodes = [view.entry for view in _on_ledger(await view_nodes(self.layout))]
+        for node in nodes:
             if self.process(node).pid is not None:
                 await self.drain(node, ready_seconds)
             await self.restart(node.name, ready_seconds)
+        return nodes
+
+    def stop_retired(self) -> DownReport:
+        """Stops the retired nodes that still run."""
+        return _stop(self._running(self.layout.retired), STOP_SECONDS)
 
     def down(self, stop_seconds: float = STOP_SECONDS) -> DownReport:
         """Sends SIGTERM to all running nodes at once, and kills those that do not stop in time."""
-        running = [node for node in self.layout.nodes if self.process(node).pid is not None]
-        for node in running:
-            self.process(node).ask_to_stop()
-        deadline = time.monotonic() + stop_seconds
-        killed = [node.name for node in running if self.process(node).end(deadline)]
-        return DownReport(tuple(node.name for node in running), tuple(killed))
+        known = self._running([*self.layout.nodes, *self.layout.retired])
+        return _stop(known | _inside(self.layout.path), stop_seconds)
+
+    def _running(self, nodes: Sequence[NodeEntry]) -> dict[Process, str]:
+        return {process: node.name for node in nodes if (process := self.process(node).find())}
+
+
+def take_down(folder: Path) -> DownReport:
+    """Stops the nodes of the devnet in a folder, also if the folder was deleted while they ran.
+
+    Raises:
+        LedgerError: STILL_RUNNING if a node of its chain runs on, as after copying the folder;
+            CONFIG_INVALID if there is neither a devnet nor a node that was started in it.
+    """
+    if not (folder / FILE_NAME).exists() and (orphans := _inside(folder.resolve())):
+        return _stop(orphans, STOP_SECONDS)
+    net = Devnet.open(folder)
+    report = net.down()
+    if left := nodes_on_chain(net.layout):
+        detail = ", ".join(f"process {pid} in {where}" for pid, where in left.items())
+        raise LedgerError(Code.STILL_RUNNING, detail)
+    return report
+
+
+def running_devnets() -> list[Path]:
+    """Returns the folders of the devnets whose nodes run on this machine."""
+    folders = {each.folder.parent for each in running_nodes()}
+    return sorted(folder.parent for folder in folders if (folder.parent / FILE_NAME).exists())
+
+
+def _inside(folder: Path) -> dict[Process, str]:
+    """Returns the nodes that run in a devnet's folder, whether devnet.json lists them or not."""
+    runs = (each for each in running_nodes() if each.folder.parent == folder / "nodes")
+    return {each.process: each.folder.name for each in runs}
+
+
+def _stop(running: Mapping[Process, str], stop_seconds: float) -> DownReport:
+    for process in running:
+        process.send(signal.SIGTERM)
+    deadline = time.monotonic() + stop_seconds
+    killed = [name for process, name in running.items() if process.end(deadline)]
+    return DownReport(tuple(running.values()), tuple(killed))
+
+
+def _on_ledger(views: Sequence[NodeView]) -> list[NodeView]:
+    """Returns the views of the members' nodes, and of a leaving node for as long as it leads."""
+    state = newest_state(views)
+    if state is None:
+        return list(views)
+    names = {node.node_id for _, node in state.consortium.nodes}
+    return [view for view in views if view.entry.name in names or view.leads]
 
 
 def _all_answer(views: Sequence[NodeView]) -> bool:
@@ -196,11 +319,25 @@ def _all_follow_one_leader(views: Sequence[NodeView]) -> bool:
     return agreed_leader(views) is not None
 
 
+def _avoid_former_nodes(layout: Layout, state: ConsortiumState) -> None:
+    """Keeps clients from asking first a node that has left: it would answer with old data."""
+    previous = profile = layout.profile
+    if profile.insecure:  # nothing is authenticated, so there is no certified head to wait for
+        profile = profile.with_nodes(state.trusted_nodes, state.height)
+    on_ledger = {node.node_id for _, node in state.consortium.nodes}
+    usable = [node.node_id for node in profile.nodes if node.node_id in on_ledger]
+    if usable and previous.first_node not in ("", *usable):
+        profile = replace(profile, first_node=usable[0])
+    if (profile.nodes, profile.first_node) != (previous.nodes, previous.first_node):
+        profile.save(profile_path(layout.path))
+
+
 async def refresh_profile(layout: Layout) -> bool:
     """Rewrites profile.toml if a certified head names other nodes; returns whether it did.
 
     Every client of a devnet follows such changes in memory; this saves them. The file does not
-    change while no quorum of the members signs, nor on a devnet without encryption.
+    change while no quorum of the members signs, nor on a devnet without encryption,
+    whose profile `Devnet.follow` writes.
 
     Raises:
         LedgerError: as `connect` does.
@@ -212,5 +349,7 @@ async def refresh_profile(layout: Layout) -> bool:
         current = ledger.profile
     if current is None or current.nodes == previous.nodes:
         return False
+    if previous.first_node and not current.first_node:  # it has left; all still start at one node
+        current = replace(current, first_node=current.nodes[0].node_id)
     current.save(profile_path(layout.path))
     return True

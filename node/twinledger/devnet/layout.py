@@ -12,7 +12,7 @@ nodes/NODE/node.pid    its process id, while it runs
 """
 
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
@@ -30,12 +30,19 @@ DEFAULT_IDENTITY: Final = "admin"
 
 @dataclass(frozen=True, slots=True)
 class NodeEntry:
-    """One node's entry in devnet.json."""
+    """One node's entry in devnet.json.
+
+    Attributes:
+        folder: The node's folder, absolute or relative to the devnet's; empty for nodes/NAME.
+        seen_height: A height at which the ledger had the node; None until it has been seen there.
+    """
 
     name: str
     member: str
     client_address: str
     peer_address: str
+    folder: str = ""
+    seen_height: int | None = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,12 +52,16 @@ class Layout:
     Attributes:
         path: The folder, absolute.
         chain_id: The chain its nodes keep, 32 bytes.
-        nodes: Its nodes, in the order they were made.
+        nodes: Its nodes, in the order they were made or added.
+        retired: Its former nodes, which were replaced or whose members were removed.
+        first_member: The member whose admin signs by default; empty for that of the first node.
     """
 
     path: Path
     chain_id: bytes
     nodes: tuple[NodeEntry, ...]
+    retired: tuple[NodeEntry, ...] = ()
+    first_member: str = field(default="", compare=False)
 
     @property
     def genesis(self) -> Path:
@@ -68,6 +79,11 @@ class Layout:
         return tuple(dict.fromkeys(node.member for node in self.nodes))
 
     @property
+    def default_member(self) -> str:
+        """The member whose admin signs unless another identity is named."""
+        return self.first_member or self.members[0]
+
+    @property
     def client_addresses(self) -> tuple[str, ...]:
         """The nodes' client addresses."""
         return tuple(node.client_address for node in self.nodes)
@@ -81,27 +97,34 @@ class Layout:
         for node in self.nodes:
             if node.name == name:
                 return node
+        if name in [node.name for node in self.retired]:
+            name += " is retired: it was replaced, or its member was removed"
         existing = ", ".join(node.name for node in self.nodes)
         raise LedgerError(Code.NO_SUCH_NODE, f"{name}; there are {existing}")
 
     def node_folder(self, node: NodeEntry) -> Path:
         """Returns the folder of a node."""
-        return node_folder(self.path, node.name)
+        return self.path / node.folder if node.folder else node_folder(self.path, node.name)
 
     def key_file(self, identity: str) -> Path:
-        """Returns the path of the key file of an identity (member/name)."""
-        return key_path(self.path, identity)
+        """Returns the path of the key file of an identity (member/name).
+
+        The admin key of a member that joined may still be where `join init` made it.
+        """
+        own = key_path(self.path, identity)
+        beside_nodes = (self.node_folder(node) / own.name for node in (*self.nodes, *self.retired))
+        return next((file for file in (own, *beside_nodes) if file.exists()), own)
 
     def identity(
         self, name: str | None = None, ask: AskPassphrase = passphrase_of_environment
     ) -> Identity:
-        """Loads an identity; the first member's admin when none is named.
+        """Loads an identity; the default member's admin when none is named.
 
         Raises:
             LedgerError: CONFIG_INVALID when there is no such key, or its file holds another's;
                 KEY_LOCKED when it is sealed and `ask` gets no passphrase that opens it.
         """
-        wanted = name or f"{self.members[0]}/{DEFAULT_IDENTITY}"
+        wanted = name or f"{self.default_member}/{DEFAULT_IDENTITY}"
         file = self.key_file(wanted)
         identity = Identity.load(file, ask)
         if identity.name != wanted:
@@ -113,7 +136,9 @@ class Layout:
         content = {
             "format": FORMAT,
             "chain_id": self.chain_id.hex(),
+            "first_member": self.default_member,
             "nodes": [asdict(node) for node in self.nodes],
+            "retired": [asdict(node) for node in self.retired],
         }
         replace_file(self.path / FILE_NAME, (json.dumps(content, indent=2) + "\n").encode())
 
@@ -133,7 +158,7 @@ class Layout:
             raise LedgerError(Code.CONFIG_INVALID, detail) from error
         except ValueError as error:
             raise LedgerError(Code.CONFIG_INVALID, f"{file} is not JSON: {error}") from error
-        return cls(path, *_read(file, content))
+        return _read(file, content)
 
 
 def genesis_path(folder: Path) -> Path:
@@ -161,12 +186,14 @@ def node_keys_folder(folder: Path, node: str) -> Path:
     return node_folder(folder, node) / "keys"
 
 
-def _read(file: Path, content: Any) -> tuple[bytes, tuple[NodeEntry, ...]]:
+def _read(file: Path, content: Any) -> Layout:
     version = content.get("format") if isinstance(content, dict) else None
     if version != FORMAT:
         raise LedgerError(Code.FORMAT_UNKNOWN, f"{file} has format {version}, not {FORMAT}")
     try:
         nodes = tuple(NodeEntry(**node) for node in content["nodes"])
-        return bytes.fromhex(content["chain_id"]), nodes
+        retired = tuple(NodeEntry(**node) for node in content.get("retired", ()))
+        chain_id = bytes.fromhex(content["chain_id"])
+        return Layout(file.parent, chain_id, nodes, retired, content.get("first_member", ""))
     except (KeyError, TypeError, ValueError) as error:
         raise LedgerError(Code.CONFIG_INVALID, f"{file}: {error!r}") from error

@@ -3,8 +3,12 @@
 A process id alone proves nothing: after a crash or a reboot it may belong to another process. So
 node.pid also records the start time, and a process counts as this node only if it started at that
 time and has this node's settings file among its arguments.
+
+node.pid cannot say that a node is down: it may have been started by hand, or its folder moved. So
+without a match there, all processes are searched for a `node run` that works in the folder.
 """
 
+import itertools
 import json
 import os
 import signal
@@ -21,7 +25,115 @@ from twinledger.ledger.errors import Code, LedgerError
 PROGRAM: Final = ("-m", "twinledger.cli", "node", "run")
 _POLL_SECONDS: Final = 0.02
 _KILLED_SECONDS: Final = 10.0
+_DELETED: Final = " (deleted)"
+_CONFIG: Final = "node.toml"
 _LOG_TAIL_BYTES: Final = 2_000
+
+
+@dataclass(frozen=True, slots=True)
+class Process:
+    """A process, known by its id together with its start time."""
+
+    pid: int
+    started: str
+
+    @property
+    def runs(self) -> bool:
+        """Whether it has not exited."""
+        return _start_of(self.pid) == self.started
+
+    def send(self, number: signal.Signals) -> None:
+        """Sends it a signal, if it runs."""
+        if self.runs:
+            # The process may exit between the check and the signal.
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, number)
+
+    def end(self, deadline: float) -> bool:
+        """Waits for its exit until `deadline` (monotonic); returns whether it had to be killed."""
+        if self._await_end(deadline):
+            return False
+        self.send(signal.SIGKILL)
+        self._await_end(time.monotonic() + _KILLED_SECONDS)
+        return True
+
+    def _await_end(self, deadline: float) -> bool:
+        while self.runs:
+            if time.monotonic() >= deadline:
+                return False
+            time.sleep(_POLL_SECONDS)
+        return True
+
+
+@dataclass(frozen=True, slots=True)
+class NodeRun:
+    """A `node run` on this machine, whoever started it.
+
+    Attributes:
+        process: Its process.
+        folder: The folder of its settings, as it is called now.
+        data_dir: Its data folder, as it is called now.
+        deleted: Whether its data was deleted while it ran.
+    """
+
+    process: Process
+    folder: Path
+    data_dir: Path
+    deleted: bool
+
+
+def running_nodes() -> list[NodeRun]:
+    """Returns every `node run` that this user may inspect."""
+    runs = []
+    for name in filter(str.isdecimal, os.listdir("/proc")):  # noqa: PTH208 - called often
+        with suppress(OSError):  # it has exited meanwhile, or is another user's
+            if run := _node_run(int(name)):
+                runs.append(run)
+    return runs
+
+
+def _node_run(pid: int) -> NodeRun | None:
+    config = _config_of(_arguments(pid))
+    if config is None or (started := _start_of(pid)) is None:
+        return None
+    working = str(Path(f"/proc/{pid}/cwd").readlink()).removesuffix(_DELETED)
+    folder = Path(working, config).resolve().parent
+    lock = _lock_of(pid)
+    if lock is None:  # it is still starting
+        return NodeRun(Process(pid, started), folder, folder / "data", deleted=False)
+    # The arguments keep the old name of a folder that was moved; an open file has the new one.
+    if lock.parent.name == "data" and (lock.parent.parent / _CONFIG).exists():
+        folder = lock.parent.parent
+    return NodeRun(Process(pid, started), folder, lock.parent, lock.name.endswith(_DELETED))
+
+
+def _config_of(arguments: list[str]) -> str | None:
+    """Returns the settings file of `twinledger node run`; None for any other command."""
+    if ("node", "run") not in itertools.pairwise(arguments):
+        return None
+    *before, program = arguments[: arguments.index("node")] or [""]
+    # Only the interpreter is the node, not a wrapper such as `timeout` that has the same arguments.
+    in_python = any(Path(each).name.startswith("python") for each in before[:1])
+    if not in_python or Path(program).name not in ("twinledger", "twinledger.cli"):
+        return None
+    for word, following in itertools.pairwise([*arguments, ""]):
+        if word.partition("=")[0] == "--config":
+            return word.partition("=")[2] or following
+    return None
+
+
+def _lock_of(pid: int) -> Path | None:
+    """Returns the lock of its data folder, which a node opens before the other files there."""
+    for link in sorted(Path(f"/proc/{pid}/fd").iterdir(), key=lambda each: int(each.name)):
+        with suppress(FileNotFoundError):  # closed meanwhile
+            if (file := link.readlink()).name.removesuffix(_DELETED) == "lock":
+                return file
+    return None
+
+
+def _arguments(pid: int) -> list[str]:
+    command = Path(f"/proc/{pid}/cmdline").read_bytes()
+    return [os.fsdecode(word) for word in command.split(b"\0") if word]
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +145,7 @@ class NodeProcess:
     @property
     def config(self) -> Path:
         """The node's settings."""
-        return self.folder / "node.toml"
+        return self.folder / _CONFIG
 
     @property
     def log(self) -> Path:
@@ -47,15 +159,26 @@ class NodeProcess:
     @property
     def pid(self) -> int | None:
         """Its process id; None when it is not running."""
+        return process.pid if (process := self.find()) else None
+
+    def find(self) -> Process | None:
+        """Returns its process; None when it is not running."""
+        if recorded := self._recorded():
+            return recorded
+        folder = self.folder.resolve()
+        runs = (each for each in running_nodes() if each.folder == folder and not each.deleted)
+        return next((each.process for each in runs), None)
+
+    def _recorded(self) -> Process | None:
         try:
             content = json.loads(self._pid_file.read_text(encoding="utf-8"))
-            pid, started = int(content["pid"]), str(content["started"])
+            process = Process(int(content["pid"]), str(content["started"]))
         except FileNotFoundError:
             return None
         except (ValueError, KeyError, TypeError) as error:
             detail = f"{self._pid_file} is damaged; make sure that no node runs, then delete it"
             raise LedgerError(Code.CONFIG_INVALID, detail) from error
-        return pid if _start_of(pid) == started and self._is_ours(pid) else None
+        return process if process.runs and self._is_ours(process.pid) else None
 
     def start(self, program: Sequence[str] = PROGRAM) -> int:
         """Starts the node in its own session and returns its process id at once.
@@ -92,18 +215,16 @@ class NodeProcess:
         Raises:
             LedgerError: NO_SUCH_NODE when it is not running.
         """
-        pid = self.pid
-        if pid is None:
+        process = self.find()
+        if process is None:
             raise LedgerError(Code.NO_SUCH_NODE, f"{self.folder.name} is not running")
-        self._signal(pid, signal.SIGKILL)
-        self._await_end(_KILLED_SECONDS)
-        return pid
+        process.end(deadline=0)
+        return process.pid
 
     def ask_to_stop(self) -> None:
         """Sends SIGTERM to the node, if it runs."""
-        pid = self.pid
-        if pid is not None:
-            self._signal(pid, signal.SIGTERM)
+        if process := self.find():
+            process.send(signal.SIGTERM)
 
     def end(self, deadline: float) -> bool:
         """Waits for the node to exit until `deadline` (monotonic), then sends SIGKILL.
@@ -111,12 +232,8 @@ class NodeProcess:
         Returns:
             Whether SIGKILL was needed.
         """
-        if self._await_end(deadline - time.monotonic()):
-            return False
-        pid = self.pid
-        if pid is not None:
-            self._signal(pid, signal.SIGKILL)
-        return self._await_end(_KILLED_SECONDS)
+        process = self.find()
+        return process is not None and process.end(deadline)
 
     def log_tail(self) -> str:
         """Returns the end of the node's log."""
@@ -127,26 +244,13 @@ class NodeProcess:
         except FileNotFoundError:
             return ""
 
-    def _await_end(self, seconds: float) -> bool:
-        deadline = time.monotonic() + seconds
-        while self.pid is not None:
-            if time.monotonic() >= deadline:
-                return False
-            time.sleep(_POLL_SECONDS)
-        return True
-
-    def _signal(self, pid: int, number: signal.Signals) -> None:
-        # The process may exit between the check and the signal.
-        with suppress(ProcessLookupError):
-            os.kill(pid, number)
-
     def _is_ours(self, pid: int) -> bool:
         try:
-            command = Path(f"/proc/{pid}/cmdline").read_bytes()
+            arguments = _arguments(pid)
         except OSError:
             return False
         # A process in the middle of exec has no command line yet; its start time must suffice.
-        return not command or os.fsencode(self.config) in command.split(b"\0")
+        return not arguments or str(self.config) in arguments
 
 
 def _environment() -> dict[str, str]:

@@ -1,8 +1,9 @@
 """The status of a devnet's nodes, from their processes and from their operator service."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,15 +12,19 @@ import grpc.aio
 from twinledger.client.connection.failures import from_rpc
 from twinledger.client.connection.nodes import Endpoint, RemoteNode, endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens
+from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.chain import NodeRole, NodeStatus
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.credentials.profile import Profile
-from twinledger.devnet.layout import Layout, NodeEntry
+from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.maintenance.node_folder import own_endpoints
 from twinledger.v1 import operator_service_pb2
 
 _ANSWER_SECONDS: Final = 3.0
 """Long enough for a busy machine, but bounded because a node may hang."""
+_CALLER_REFUSED: Final = (grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +37,7 @@ class NodeView:
         pid: Its process id; None if it is down.
         status: The status that it reports; None if it does not answer.
         refusal: The error with which it refuses to answer when a clock is wrong; otherwise empty.
+        state: The consortium as it reports it; None if it does not answer.
     """
 
     entry: NodeEntry
@@ -39,6 +45,7 @@ class NodeView:
     pid: int | None
     status: NodeStatus | None
     refusal: str = ""
+    state: ConsortiumState | None = None
 
     @property
     def leads(self) -> bool:
@@ -73,22 +80,35 @@ async def view_nodes(layout: Layout) -> list[NodeView]:
 
 
 async def _view(layout: Layout, profile: Profile, tokens: ReadTokens, entry: NodeEntry) -> NodeView:
-    folder = layout.node_folder(entry)
-    pid = NodeProcess(folder).pid
+    process = NodeProcess(layout.node_folder(entry))
+    view = NodeView(entry, process.folder / "data", process.pid, None)
+    if view.pid is None:
+        return view
     try:
-        status = await _ask(profile, tokens, entry) if pid is not None else None
+        for endpoint in dict.fromkeys([*_endpoints(profile, entry), *_own_endpoints(process)]):
+            answer = await _ask_as_any(endpoint, chain([tokens], _other_admins(layout)))
+            # Another server may be using the port of a node that is still starting.
+            if answer is not None and answer[0].node_id == entry.name:
+                return replace(view, status=answer[0], state=answer[1])
     except LedgerError as error:
-        return NodeView(entry, folder / "data", pid, None, error.message)
-    return NodeView(entry, folder / "data", pid, status)
+        return replace(view, refusal=error.message)
+    return view
 
 
-async def _ask(profile: Profile, tokens: ReadTokens, entry: NodeEntry) -> NodeStatus | None:
-    for endpoint in _endpoints(profile, entry):
-        status = await _ask_at(endpoint, tokens)
-        # Another server may be using the port of a node that is still starting.
-        if status is not None and status.node_id == entry.name:
-            return status
-    return None
+def _other_admins(layout: Layout) -> Iterator[ReadTokens]:
+    """Yields the other members' admins: the default one may have been removed since last time."""
+    for member in layout.members:
+        admin = f"{member}/{DEFAULT_IDENTITY}"
+        if member != layout.default_member and layout.key_file(admin).exists():
+            yield ReadTokens(layout.identity(admin), layout.chain_id)
+
+
+def _own_endpoints(process: NodeProcess) -> list[Endpoint]:
+    """Returns the endpoints by the node's own files, for a node that the profile does not know."""
+    try:
+        return own_endpoints(process.config)
+    except LedgerError:
+        return []  # they were changed while it runs; the profile's endpoints remain
 
 
 def _endpoints(profile: Profile, entry: NodeEntry) -> list[Endpoint]:
@@ -98,18 +118,24 @@ def _endpoints(profile: Profile, entry: NodeEntry) -> list[Endpoint]:
     return configured + [each for each in recorded if each not in configured]
 
 
-async def _ask_at(endpoint: Endpoint, tokens: ReadTokens) -> NodeStatus | None:
-    node = RemoteNode.at(endpoint, tokens)
-    try:
-        request = operator_service_pb2.GetStatusRequest()
-        response = await node.operator.GetStatus(request, timeout=_ANSWER_SECONDS)
-    except grpc.aio.AioRpcError as error:
-        if (refusal := from_rpc(error, endpoint.address)).code is Code.TOKEN_EXPIRED:
-            raise refusal from error
-        return None
-    finally:
-        await node.channel.close(None)
-    return NodeStatus.from_message(response)
+async def _ask_as_any(
+    endpoint: Endpoint, callers: Iterable[ReadTokens]
+) -> tuple[NodeStatus, ConsortiumState] | None:
+    """Asks a node as one caller after another, while it refuses them; None without an answer."""
+    for tokens in callers:
+        node = RemoteNode.at(endpoint, tokens)
+        try:
+            request = operator_service_pb2.GetStatusRequest()
+            response = await node.operator.GetStatus(request, timeout=_ANSWER_SECONDS)
+            return NodeStatus.from_message(response), await read_consortium(node, _ANSWER_SECONDS)
+        except grpc.aio.AioRpcError as error:
+            if (refusal := from_rpc(error, endpoint.address)).code is Code.TOKEN_EXPIRED:
+                raise refusal from error
+            if error.code() not in _CALLER_REFUSED:
+                return None
+        finally:
+            await node.channel.close(None)
+    return None
 
 
 def leader_of(views: list[NodeView]) -> NodeView | None:
@@ -133,4 +159,10 @@ def to_json(layout: Layout, views: list[NodeView]) -> dict[str, Any]:
         "chain_id": layout.chain_id.hex(),
         "dir": str(layout.path),
         "nodes": [view.to_json() for view in views],
+        "retired": [_retired_json(layout, node) for node in layout.retired],
     }
+
+
+def _retired_json(layout: Layout, node: NodeEntry) -> dict[str, Any]:
+    pid = NodeProcess(layout.node_folder(node)).pid
+    return {"name": node.name, "member": node.member, "pid": pid}

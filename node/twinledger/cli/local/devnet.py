@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -15,10 +15,17 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY, json_option
 from twinledger.cli.shell.output import print_json, print_table, spinner
-from twinledger.devnet.control import Devnet, DownReport, refresh_profile
+from twinledger.devnet.control import (
+    Devnet,
+    DownReport,
+    refresh_profile,
+    running_devnets,
+    take_down,
+)
 from twinledger.devnet.creation import NODES_MAX, create
+from twinledger.devnet.following import newest_state
 from twinledger.devnet.layout import FILE_NAME, Layout
-from twinledger.devnet.status import NodeView, to_json, view_nodes
+from twinledger.devnet.status import NodeView, to_json
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 
@@ -79,41 +86,44 @@ def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: b
     prints what `devnet status --json` prints.
     """
     fresh = not (folder / FILE_NAME).exists()
-    net = Devnet(_layout(folder, nodes, insecure))
+    net = _open_or_create(folder, nodes, insecure)
     try:
         with spinner(f"Starting {len(net.layout.nodes)} nodes and waiting for a leader ..."):
-            views = asyncio.run(net.up())
+            net, views = net.follow(asyncio.run(net.up()))
+            net.stop_retired()
         if not fresh:
             _refresh(net.layout, views)
     except KeyboardInterrupt:
-        _print_stopped(net.down())
+        _print_stopped(take_down(folder))
         raise
     # Print the table once to a pipe or file, where a live table would write control characters.
     live = not detach and not as_json and sys.stdout.isatty()
     if not live:
-        _print(net.layout, views, as_json)
+        _print(net, views, as_json)
     if not detach:
-        _show_until_interrupted(net, live=live)
+        _show_until_interrupted(net.layout.path, live=live)
 
 
-def _layout(folder: Path, nodes: int | None, insecure: bool) -> Layout:
+def _open_or_create(folder: Path, nodes: int | None, insecure: bool) -> Devnet:
     if not (folder / FILE_NAME).exists():
-        return create(folder, nodes or _DEFAULT_NODES, insecure=insecure)
-    layout = Layout.load(folder)
-    if insecure and not layout.profile.insecure:
+        return Devnet(create(folder, nodes or _DEFAULT_NODES, insecure=insecure))
+    net = Devnet.open(folder)
+    if insecure and not net.layout.profile.insecure:
         raise click.UsageError(f"{folder} holds a devnet that encrypts")
-    if nodes is not None and nodes != len(layout.nodes):
-        raise click.UsageError(f"{folder} holds a devnet of {len(layout.nodes)} nodes")
-    return layout
+    # Accept the command that created it, whoever has joined or left since.
+    founders = [each for each in (*net.layout.nodes, *net.layout.retired) if each.seen_height == 0]
+    if nodes not in (None, len(founders), len(net.layout.nodes)):
+        raise click.UsageError(f"{folder} holds a devnet of {len(net.layout.nodes)} nodes")
+    return net
 
 
-def _show_until_interrupted(net: Devnet, *, live: bool) -> None:
+def _show_until_interrupted(folder: Path, *, live: bool) -> None:
     try:
-        asyncio.run(_follow(net.layout, live=live))
+        asyncio.run(_follow(folder, live=live))
     except KeyboardInterrupt:
         click.echo("Stopping ...", err=True)
     finally:
-        _print_stopped(net.down())
+        _print_stopped(take_down(folder))
 
 
 @devnet.command(example="twinledger devnet status --dir D --json")
@@ -121,10 +131,29 @@ def _show_until_interrupted(net: Devnet, *, live: bool) -> None:
 @json_option
 def status(folder: Path, as_json: bool) -> None:
     """Shows the status of every node."""
-    layout = Layout.load(folder)
-    views = asyncio.run(view_nodes(layout))
-    _refresh(layout, views)
-    _print(layout, views, as_json)
+    net, views = asyncio.run(Devnet.open(folder).look())
+    _refresh(net.layout, views)
+    _print(net, views, as_json)
+
+
+@devnet.command(example="twinledger devnet add plant --dir D")
+@click.argument("node_folder", type=DIRECTORY)
+@_DIR
+@json_option
+def add(node_folder: Path, folder: Path, as_json: bool) -> None:
+    """Makes a node that `node init` made part of the devnet, and starts it.
+
+    For the node of a member that joined, or one that replaces another. A node that already runs
+    needs no adding: every devnet command finds it.
+    """
+    net, node = _up_to_date(folder).add(node_folder)
+    if net.process(node).pid is None:
+        with spinner(f"Starting {node.name} ..."):
+            asyncio.run(net.restart(node.name))
+    if as_json:
+        print_json({"added": node.name})
+    else:
+        click.echo(f"{node.name} runs as part of the devnet.")
 
 
 @devnet.command(example="twinledger devnet kill leader --dir D")
@@ -133,8 +162,7 @@ def status(folder: Path, as_json: bool) -> None:
 @json_option
 def kill(name: str, folder: Path, as_json: bool) -> None:
     """Ends a node with SIGKILL, as a crash would."""
-    net = Devnet(Layout.load(folder))
-    node = asyncio.run(net.kill(name))
+    node = asyncio.run(Devnet.open(folder).kill(name))
     if as_json:
         print_json({"killed": node.name})
     else:
@@ -160,14 +188,13 @@ def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> Non
     """
     if rolling == (name is not None):
         raise click.UsageError("name a node, or say --rolling for all of them")
-    net = Devnet(Layout.load(folder))
+    net = _up_to_date(folder)
     with spinner(f"Restarting {name or 'every node'} ..."):
         if name is not None:
             restarted = [asyncio.run(net.restart(name)).name]
         else:
-            asyncio.run(net.rolling_restart())
-            restarted = [node.name for node in net.layout.nodes]
-        _refresh(net.layout, asyncio.run(view_nodes(net.layout)))
+            restarted = [node.name for node in asyncio.run(net.rolling_restart())]
+        _up_to_date(folder)
     if as_json:
         print_json({"restarted": restarted})
     else:
@@ -179,17 +206,39 @@ def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> Non
 @json_option
 def down(folder: Path, as_json: bool) -> None:
     """Stops every node; their data stays, and `devnet up` starts them again."""
-    report = Devnet(Layout.load(folder)).down()
+    try:
+        report = take_down(folder)
+    except LedgerError:
+        if not as_json:
+            _print_other_devnets()
+        raise
     if as_json:
         print_json({"stopped": report.stopped, "killed": report.killed})
     else:
         _print_stopped(report)
 
 
+def _print_other_devnets() -> None:
+    """Names the devnets that run, for a user who meant one of those."""
+    for other in running_devnets():
+        click.echo(f"A devnet runs in {other}.", err=True)
+
+
 def _print_stopped(report: DownReport) -> None:
-    click.echo(f"Stopped {', '.join(report.stopped) or 'nothing: no node was running'}.", err=True)
+    if not report.stopped:
+        click.echo("Stopped nothing: no node of this devnet was running.", err=True)
+        _print_other_devnets()
+        return
+    click.echo(f"Stopped {', '.join(report.stopped)}.", err=True)
     for name in report.killed:
         click.echo(f"{name} did not stop when asked and was killed (SIGKILL).", err=True)
+
+
+def _up_to_date(folder: Path) -> Devnet:
+    """Returns the devnet after updating its list of nodes and its profile from the ledger."""
+    net, views = asyncio.run(Devnet.open(folder).look())
+    _refresh(net.layout, views)
+    return net
 
 
 def _refresh(layout: Layout, views: list[NodeView]) -> None:
@@ -202,15 +251,39 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
         click.echo(f"profile.toml stays as it was: {error.message}", err=True)
 
 
-def _print(layout: Layout, views: list[NodeView], as_json: bool) -> None:
+def _print(net: Devnet, views: list[NodeView], as_json: bool) -> None:
+    layout = net.layout
     if as_json:
         print_json(to_json(layout, views))
         return
     click.echo(f"chain {layout.chain_id.hex()} in {layout.path}")
-    print_table(_COLUMNS, [_row(view) for view in views])
-    for view in views:
-        if view.refusal:
-            click.echo(f"{view.entry.name} refuses: {view.refusal}", err=True)
+    unreported = (None,) * (len(_COLUMNS) - _COLUMNS.index("TERM"))
+    retired = [
+        (node.name, node.member, net.process(node).pid, None, "retired", *unreported)
+        for node in layout.retired
+    ]
+    print_table(_COLUMNS, [*map(_row, views), *retired])
+    for note in _notes(views):
+        click.echo(note, err=True)
+
+
+def _notes(views: list[NodeView]) -> Iterator[str]:
+    """Yields the refusals of nodes, and the differences between the devnet and the ledger."""
+    yield from (f"{view.entry.name} refuses: {view.refusal}" for view in views if view.refusal)
+    state = newest_state(views)
+    if state is None:
+        return
+    own = [view.entry.name for view in views]
+    recorded = [str(node.node_id) for _, node in state.consortium.nodes]
+    leaving = [node.node_id for _, node in state.consortium.leaving]
+    for name in own:
+        if name in leaving:
+            yield f"{name} is leaving: it is retired as soon as the others can do without it."
+        elif name not in recorded:
+            yield f"{name} is not on the ledger yet."
+    for name in recorded:
+        if name not in own:
+            yield f"{name} is on the ledger, but not in this devnet; `devnet add` takes its folder."
 
 
 def _row(view: NodeView) -> tuple[object, ...]:
@@ -221,13 +294,14 @@ def _row(view: NodeView) -> tuple[object, ...]:
     return (*(fields[key] for key in keys), head)
 
 
-async def _follow(layout: Layout, *, live: bool) -> None:
+async def _follow(folder: Path, *, live: bool) -> None:
     """Displays the live table until cancelled; without `live` it only waits."""
     if not live:
         await asyncio.Event().wait()
     with Live(console=Console(), auto_refresh=False) as display:
         while True:
-            display.update(_live_table(await view_nodes(layout)), refresh=True)
+            _, views = await Devnet.open(folder).look()
+            display.update(_live_table(views), refresh=True)
             await asyncio.sleep(_REFRESH_SECONDS)
 
 

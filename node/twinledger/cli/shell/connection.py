@@ -20,11 +20,12 @@ from twinledger.cli.shell.advice import (
 )
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.client import Identity, Ledger, OutcomeUnknown, Profile, connect
+from twinledger.client import Identity, Ledger, OutcomeUnknown, Profile, TransactionReceipt, connect
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import PROGRAM, Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import EventKind
 
 _UNCERTIFIED_WARNING: Final = (
     "Warning: what can be proven is old. A node has reached block {}, but not enough members' "
@@ -91,10 +92,11 @@ class Connection:
         This applies only on a devnet, and only if the user has not chosen an identity.
         """
         target = self.target
-        member = identity.partition("/")[0]
-        if target.devnet is None or target.identity_named or member not in target.devnet.members:
+        name = f"{identity.partition('/')[0]}/{DEFAULT_IDENTITY}"
+        devnet = target.devnet
+        if devnet is None or target.identity_named or not devnet.key_file(name).exists():
             return self
-        admin = target.devnet.identity(f"{member}/{DEFAULT_IDENTITY}", ask_passphrase)
+        admin = devnet.identity(name, ask_passphrase)
         return replace(self, target=replace(target, identity=admin))
 
     def run(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
@@ -127,7 +129,13 @@ class Connection:
                     if ledger.uncertified_height:
                         self._warn_uncertified(ledger.uncertified_height)
 
-        return asyncio.run(connected())
+        result = asyncio.run(connected())
+        if self.target.devnet is not None and _may_change_nodes(result):
+            from twinledger.devnet.control import Devnet  # needs the extra `node`
+
+            # The next command must not sign as a removed member, nor ask a node that has left.
+            asyncio.run(Devnet.open(self.target.devnet.path).look())
+        return result
 
     def _warn_uncertified(self, height: int) -> None:
         node = self.node or self._own_node() or self.target.trusted.nodes[0].node_id
@@ -157,6 +165,12 @@ class Connection:
         own = self.target.identity.member
         node_ids = [each.node_id for each in self.target.trusted.nodes]
         return next((each for each in node_ids if names.owner_of(each) == own), None)
+
+
+def _may_change_nodes(result: object) -> bool:
+    """Returns whether a result is the receipt of a decided proposal or of a node's replacement."""
+    events = result.events if isinstance(result, TransactionReceipt) else ()
+    return any(each.kind in (EventKind.PROPOSAL_PASSED, EventKind.NODE_REPLACED) for each in events)
 
 
 async def _without_leader(ledger: Ledger) -> str:

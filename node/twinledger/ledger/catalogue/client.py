@@ -50,6 +50,11 @@ CLIENT: dict[Code, Entry] = {
         f"Choose one that the message lists, or {Step.SHOW_CONSORTIUM}.",
         MISSING,
     ),
+    Code.STILL_RUNNING: Entry(
+        "Nodes of this devnet's ledger still run, in other folders",
+        "If this folder is a copy, take down the original; otherwise end these processes.",
+        STATE,
+    ),
     Code.NOT_DRAINED: Entry(
         "The node is not safe to stop yet",
         "It is still finishing its work: ask again, or put it back into service with "
