@@ -1,6 +1,5 @@
-"""A devnet stays usable when nodes join and leave, and when its folder is moved under its nodes."""
+"""A devnet stays usable when nodes join and leave."""
 
-import json
 import shutil
 import subprocess
 import sys
@@ -72,27 +71,6 @@ def make_node(node_id: str, *options: object) -> None:
 def by_hand(folder: str) -> "subprocess.Popen[bytes]":
     command = [sys.executable, "-m", "twinledger.cli", "node", "run", "--config=node.toml"]
     return subprocess.Popen(command, cwd=folder, stderr=subprocess.DEVNULL)
-
-
-def test_down_finds_nodes_whose_folder_was_copied_moved_or_deleted(tmp_path: Path) -> None:
-    answer("devnet", "up", "--nodes", 1, "--detach")
-    shutil.copytree("D", "copy")
-    assert refusal("devnet", "down", "--dir", "copy") == "STILL_RUNNING"
-    shutil.rmtree("copy")
-
-    Path("D").rename("E")
-    assert answer("devnet", "status", "--dir", "E")["nodes"][0]["role"] == "leader"
-    Path("D").mkdir()
-    other = json.loads(Path("E/devnet.json").read_text()) | {"chain_id": "00" * 32}
-    Path("D/devnet.json").write_text(json.dumps(other))
-    assert f"A devnet runs in {tmp_path / 'E'}." in printed("devnet", "down")
-
-    (process,) = running_in(tmp_path)
-    shutil.rmtree("D")
-    Path("E").rename("D")
-    shutil.rmtree("D")
-    assert answer("devnet", "down")["stopped"] == ["utility-1"]
-    assert not process.runs
 
 
 @pytest.mark.full

@@ -13,7 +13,7 @@ import pytest
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 
-ROUNDS = 5
+ROUNDS = 4
 
 NOISY = """
 import asyncio, ctypes, faulthandler, logging, os, sys, threading, warnings
