@@ -7,7 +7,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
 
-from twinledger.client import Ledger, Node, Operation, OutcomeUnknown, Profile
+from twinledger.client import Ledger, Node, Operation, Profile, TransactionReceipt
 from twinledger.client.operations import update_node
 from twinledger.credentials.diagnosis import probe
 from twinledger.credentials.key_files import AskPassphrase, read_key, read_public
@@ -18,6 +18,7 @@ from twinledger.credentials.node_keys import (
     add_transport,
     forget_signing_keys,
     forget_transports,
+    public_keys,
     public_transports,
     transport_files,
 )
@@ -26,6 +27,7 @@ from twinledger.ledger.key_file import Purpose
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DAY_US
+from twinledger.maintenance.new_keys import submit_new_key
 from twinledger.node.configuration import Configuration
 from twinledger.storage.heads.mark import NextSigner
 
@@ -91,8 +93,9 @@ def rotate(
     none of the old ones does.
 
     Raises:
-        LedgerError: if the record could not be changed; then no key was changed either. Or if
-            `drop_old` could not be confirmed; then the old keys are already deleted.
+        LedgerError: if the record could not be changed; then the old keys stay, and the new one
+            if it may still count. Or if `drop_old` could not be confirmed; then the old keys are
+            already deleted.
     """
     folder, node_id = settings.keys.folder, settings.node.id
     passphrase = _current_passphrase(folder, ask)
@@ -103,7 +106,13 @@ def rotate(
     changes = _changes(
         node_id, previous, certificate, _valid_until_us(valid_days), drop_old=drop_old
     )
-    height = _submit(connection, changes, folder, held)
+
+    def delete() -> None:
+        forget_transports(folder, held)
+
+    height = submit_new_key(
+        connection.run, lambda ledger: ledger.submit(*changes), delete=delete, advice=_kept(folder)
+    ).height
     valid = [certificate] if drop_old else [*previous[-1:], certificate]
     # Delete at once: a node that lacks the block would sign its votes with a dropped key.
     forget_transports(folder, valid)
@@ -135,7 +144,7 @@ def renew(settings: Configuration, connection: RotationLedger, *, valid_days: in
     change = update_node(
         settings.node.id, add_certificate=(certificate, _valid_until_us(valid_days))
     )
-    height = connection.run(lambda ledger: _send(ledger, [change]))
+    height = connection.run(lambda ledger: ledger.submit(change)).height
     return Rotation(certificate, height, presented=None)
 
 
@@ -183,21 +192,8 @@ def _changes(
     return [first, *(update_node(node_id, remove_certificate=each) for each in removed[1:])]
 
 
-def _submit(
-    connection: RotationLedger, changes: list[Operation], folder: Path, held: Sequence[bytes]
-) -> int:
-    try:
-        return connection.run(lambda ledger: _send(ledger, changes))
-    except OutcomeUnknown:
-        raise  # the record may name the new key already, or later
-    except LedgerError:
-        forget_transports(folder, held)
-        raise
-
-
-async def _send(ledger: Ledger, changes: list[Operation]) -> int:
-    """Submits the changes as one transaction and returns its height."""
-    return (await ledger.submit(*changes)).height
+def _kept(folder: Path) -> str:
+    return f"the new key stays in {folder}, and the node uses it if the change counts after all"
 
 
 def _update_profile(
@@ -252,7 +248,8 @@ def rotate_signing(
         names: WITNESS, LOG or both.
 
     Raises:
-        LedgerError: the record could not be changed; then no key was changed either.
+        LedgerError: the record could not be changed; then the old keys stay, and the new ones if
+            they may still count.
     """
     folder = settings.keys.folder
     next_signer = NextSigner(settings.node.data_dir / "head.next")
@@ -260,21 +257,27 @@ def rotate_signing(
         raise LedgerError(Code.CONFIG_INVALID, f"{settings.node.data_dir} holds no data")
     record = _record_of(connection, settings.node.id)
     passphrase = _current_passphrase(folder, ask)
+    held = {name: public_keys(folder, name) for name in names}
+    allowed = next_signer.allowed()  # by an earlier attempt, which may still count
     new_keys = {name: add_signing_key(folder, name, owner(settings), passphrase) for name in names}
     if WITNESS in new_keys:
         next_signer.allow(new_keys[WITNESS].public_key)
+
+    def delete() -> None:
+        for name in names:
+            forget_signing_keys(folder, name, held[name])
+        if allowed is None:
+            next_signer.path.unlink(missing_ok=True)
+        else:
+            next_signer.allow(allowed)
+
+    height = submit_new_key(
+        connection.run_up_to_date,
+        lambda ledger: _submit_signing_keys(ledger, settings.node.id, new_keys),
+        delete=delete,
+        advice=_kept(folder),
+    ).height
     previous = {WITNESS: record.witness_key, LOG: record.log_key}
-    try:
-        height = connection.run_up_to_date(
-            lambda ledger: _submit_signing_keys(ledger, settings.node.id, new_keys)
-        )
-    except OutcomeUnknown:
-        raise  # the record may name the new keys already, or later
-    except LedgerError:
-        for name in new_keys:
-            forget_signing_keys(folder, name, [previous[name]])
-        next_signer.path.unlink(missing_ok=True)
-        raise
     in_use = _await_in_use(settings, next_signer) if WITNESS in new_keys else None
     keys = {name: key.public_key for name, key in new_keys.items()}
     for name, key in keys.items():
@@ -286,7 +289,7 @@ def rotate_signing(
 
 async def _submit_signing_keys(
     ledger: Ledger, node_id: str, new_keys: Mapping[str, SigningKey]
-) -> int:
+) -> TransactionReceipt:
     changes = dict[str, Any]()
     if witness := new_keys.get(WITNESS):
         changes["endorsement"] = await ledger.endorse(node_id, witness.public_key)
@@ -295,7 +298,7 @@ async def _submit_signing_keys(
     if log := new_keys.get(LOG):
         changes["log_key"] = log.public_key
         changes["log_key_proof"] = prove_key(log, node_id)
-    return await _send(ledger, [update_node(node_id, **changes)])
+    return await ledger.submit(update_node(node_id, **changes))
 
 
 def _await_in_use(settings: Configuration, next_signer: NextSigner) -> bool | None:

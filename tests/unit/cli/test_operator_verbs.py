@@ -10,12 +10,13 @@ import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.test_twin import sent
-from tests.unit.client.fake_node import FakeNode
-from twinledger.cli.shell.connection import Connection
+from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.client import Identity, OutcomeUnknown, SignedTransaction
+from twinledger.client.sending.sender import Sender
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.last_exit import LastExit, write_last_exit
 from twinledger.v1.consortium_service_pb2 import IdentityRecord
+from twinledger.v1.ledger_service_pb2 import TransactionStatus
 from twinledger.v1.operation_pb2 import ROLE_DEVICE
 
 
@@ -196,14 +197,37 @@ def test_an_identity_that_was_not_admitted_leaves_no_key(
 def test_the_key_of_an_identity_that_may_have_been_admitted_is_kept(
     talk: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def unknown(*_: object) -> None:
+    async def unknown(*_: object) -> None:
         raise OutcomeUnknown(SignedTransaction(b"id", b"raw", 1))
 
-    monkeypatch.setattr(Connection, "run", unknown)
+    monkeypatch.setattr(Sender, "commit", unknown)
     key = tmp_path / "new.key"
     done = talk("identity", "add", "utility/new", "--role", "device", "--out", key, "--json")
     assert json.loads(done.stderr)["code"] == "OUTCOME_UNKNOWN"
     assert Identity.load(key).name == "utility/new"
+
+
+def test_a_refused_admission_keeps_the_key_and_says_how_to_try_again(
+    talk: Run, node: FakeNode, tmp_path: Path
+) -> None:
+    node.steps.append(Refusal("BAD_SIGNATURE"))
+    key, add = tmp_path / "new.key", ("identity", "add", "utility/new", "--role", "admin")
+    done = talk(*add, "--out", key)
+    assert done.exit_code == 1
+    public_key, proof = re.findall(r"(\w+) as --", done.stderr)
+    assert public_key == Identity.load(key).public_key.hex()
+    assert talk(*add, "--public-key", public_key, "--key-proof", proof).exit_code == 0
+
+
+@pytest.mark.parametrize("verb", [("add", "--role", "device"), ("rotate",)])
+def test_a_rejection_that_cannot_be_confirmed_keeps_the_key(
+    talk: Run, node: FakeNode, tmp_path: Path, verb: tuple[str, ...]
+) -> None:
+    node.ledger.outcomes.append("ACCESS_DENIED")
+    node.statuses.append(TransactionStatus(transaction_id=bytes(32)))
+    key = tmp_path / "new.key"
+    assert talk("identity", *verb, "utility/new", "--out", key).exit_code == 1
+    assert key.exists()
 
 
 def test_an_expired_identity_is_not_admitted(talk: Run, node: FakeNode, tmp_path: Path) -> None:

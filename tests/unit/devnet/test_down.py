@@ -34,13 +34,6 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     Path("twinledger").write_text(HOLDS_ITS_FOLDER)
     config = "D/nodes/utility-1/node.toml"
     command = [sys.executable, "twinledger", "node", "run", "--config", config]
-        sys.executable,
-        "twinledger",
-        "node",
-        "run",
-        "--config",
-        "D/nodes/utility-1/node.toml",
-    ]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as started:
         assert started.stdout is not None
         started.stdout.readline()

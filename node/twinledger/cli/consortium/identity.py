@@ -16,14 +16,12 @@ from twinledger.client import (
     Identity,
     IdentityRecord,
     Ledger,
-    LedgerError,
-    OutcomeUnknown,
-    Rejected,
     TransactionReceipt,
 )
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
 from twinledger.ledger.roles import Role
+from twinledger.maintenance.new_keys import submit_new_key
 
 _ROLES = [role.name.lower() for role in Role]
 
@@ -124,15 +122,15 @@ def add(
             key_proof=proof,
         )
 
-    try:
+    if public_key is None and out is not None:
+        advice = (
+            f"the key stays in {out}, as it may be admitted now or later; to try again, pass its"
+            f" public key {created.public_key.hex()} as --public-key"
+        )
+        advice += f" and {proof.hex()} as --key-proof" if role == "admin" else ""
+        receipt = submit_new_key(connection.run, work, delete=out.unlink, advice=advice)
+    else:
         receipt = connection.run(work)
-    except OutcomeUnknown:
-        raise  # the ledger may have the key already, or later
-    except LedgerError:
-        # The file of a key that was not admitted would only block the next attempt.
-        if public_key is None and out is not None:
-            out.unlink(missing_ok=True)
-        raise
     if as_json:
         print_json(receipt)
     else:
@@ -218,27 +216,18 @@ def rotate(name: str, out: Path, sealed: bool, as_json: bool, connection: Connec
     effect, so that it cannot be lost. Its file is deleted only if no node was reached or the ledger
     rejects the change.
     """
+    signing = connection.signing_for(name)
     created = Identity.generate(name)
     created.save(out, new_passphrase(out, sealed))
-    connected = False
 
     async def work(ledger: Ledger) -> TransactionReceipt:
-        nonlocal connected
-        connected = True
         return await ledger.identities.rotate(name, created.public_key, key_proof=created.key_proof)
 
-    try:
-        receipt = connection.signing_for(name).run(work)
-    except LedgerError as error:
-        if connected and not isinstance(error, Rejected):
-            # A node may lie about its refusal, and nobody can replace a member's only admin key.
-            advice = (
-                f"keep both keys, as the change may count now or later: once the old key is "
-                f"refused, use the new one in {out} (public key {created.public_key.hex()})"
-            )
-            raise LedgerError(error.code, f"{error.detail}; {advice}".lstrip("; ")) from error
-        out.unlink(missing_ok=True)
-        raise
+    advice = (
+        f"keep both keys, as the change may count now or later: once the old key is "
+        f"refused, use the new one in {out} (public key {created.public_key.hex()})"
+    )
+    receipt = submit_new_key(signing.run, work, delete=out.unlink, advice=advice)
     if as_json:
         print_json(receipt)
     else:

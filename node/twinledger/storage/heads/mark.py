@@ -152,6 +152,13 @@ class NextSigner:
         """
         write_durably(self.path, key.hex().encode())
 
+    def allowed(self) -> bytes | None:
+        """Returns the key that may succeed the current one; None if the file names none."""
+        try:
+            return bytes.fromhex(self.path.read_text(encoding="ascii"))
+        except (FileNotFoundError, ValueError):
+            return None
+
     def take_over(self, mark: HeadMark, key: bytes) -> None:
         """Passes the mark to this key if it is the allowed successor, and deletes the file.
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.cli.conftest import Run
-from tests.unit.client.fake_node import FakeNode
+from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.cli.shell import passphrases
 from twinledger.client import Identity, Profile
 from twinledger.credentials.key_files import read_key, read_public
@@ -127,6 +127,25 @@ def test_a_node_s_witness_and_log_keys_are_sealed_as_those_before(
     ):
         path = config.parent / "keys" / f"{purpose}.{key.hex()[:16]}.key"
         assert sealed_with(path, purpose, NODE) == key
+
+
+@pytest.mark.usefixtures("terminal", "admin")
+@pytest.mark.parametrize("which", [(), ("--witness", "--log")])
+def test_new_keys_of_a_node_survive_a_refusal_and_a_later_attempt_that_is_rejected(
+    talk: Run, node: FakeNode, config: Path, which: tuple[str, ...]
+) -> None:
+    def files() -> dict[Path, bytes]:
+        return {path: path.read_bytes() for path in config.parent.glob("*/*")}
+
+    rotate = ("node", "rotate-key", "--config", config, *which, "--unverified")
+    before = files()
+    node.steps.append(Refusal("BAD_SIGNATURE"))
+    assert "the new key stays" in talk(*rotate, text=f"{ADMIN}\n{NODE}\n").stderr
+    kept = files()
+    assert len(kept) == len(before) + (3 if which else 1)  # with head.next
+    node.ledger.outcomes.append("ACCESS_DENIED")
+    assert "ACCESS_DENIED" in talk(*rotate, text=f"{ADMIN}\n{NODE}\n").stderr
+    assert files() == kept
 
 
 @pytest.mark.usefixtures("admin")
