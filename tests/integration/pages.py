@@ -6,6 +6,7 @@ A page is typed from top to bottom into one shell, in an empty folder. Every com
 |---|---|
 | a block of `sh` | is typed |
 | a block of `python` | is run as a program |
+| the same with `await` outside a function | is run in place of the line `...` of a program above |
 | a block without a language | was printed by the last block that was typed or run |
 | a block of `text`, `toml`, `ini` or `json` | a file's content or an illustration; is skipped |
 | `[words](page.md#heading "do this first")` | the blocks of that section are typed here |
@@ -21,6 +22,8 @@ Two things are substituted in commands: free ports for 127.0.0.1:7..., so that t
 machine do not collide, and this checkout for the address that pages clone from.
 """
 
+import ast
+import inspect
 import os
 import re
 import select
@@ -29,6 +32,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import textwrap
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
@@ -58,6 +62,7 @@ _PART: Final = re.compile(
     r'|\]\((?P<page>[^)#\s]*)#(?P<section>[^)\s]+) "do this first"\)',
     re.MULTILINE | re.DOTALL,
 )
+_GAP: Final = re.compile(r"^(?P<indent> +)\.\.\.(?: +#.*)?\n", re.MULTILINE)
 _ADDRESS: Final = re.compile(r"127\.0\.0\.1:7\d{3}\b")
 _REPOSITORY: Final = re.compile(r"<this repository>|https://git\.example/twinledger\.git")
 _ELLIPSES: Final = ("...", "…")
@@ -127,8 +132,25 @@ def blocks_of(page: Path) -> list[Block]:
             blocks += first
         else:
             varying = tuple(part["varies"].split(", ")) if part["varies"] else ()
-            blocks.append(Block(part["language"], part["text"], section, varying))
+            text = part["text"]
+            if part["language"] == PROGRAM and _is_fragment(text):
+                text = _framed(text, blocks)
+            blocks.append(Block(part["language"], text, section, varying))
     return blocks
+
+
+def _is_fragment(program: str) -> bool:
+    code = compile(program, "<page>", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+    return bool(code.co_flags & inspect.CO_COROUTINE)
+
+
+def _framed(fragment: str, earlier: list[Block]) -> str:
+    """Returns the nearest earlier program that has a gap, with the fragment in that gap."""
+    for block in reversed(earlier):
+        if block.language == PROGRAM and (gap := _GAP.search(block.text)):
+            body = textwrap.indent(fragment, gap["indent"])
+            return block.text[: gap.start()] + body + block.text[gap.end() :]
+    raise AssertionError(f"no program above has a line `...` for this:\n{fragment}")
 
 
 class Terminal:

@@ -26,7 +26,8 @@ from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
-ALL = [FRONT_PAGE, *sorted(OPERATIONS.glob("*.md")), DOCS / "cli.md", DOCS / "demos.md"]
+GUIDES = [DOCS / name for name in ("cli.md", "demos.md", "sdk.md")]
+ALL = [FRONT_PAGE, *GUIDES, *sorted(OPERATIONS.glob("*.md"))]
 INSTALLING = [FRONT_PAGE, OPERATIONS / "install.md"]
 """Pages that begin without the program, and so clone it and build an environment."""
 APART = [OPERATIONS / name for name in ("README.md", "join.md", "evidence.md")]
@@ -127,6 +128,12 @@ def test_the_folder_and_the_variables_last_from_block_to_block(tmp_path: Path) -
     program = 'import os\nprint(os.path.basename(os.getcwd()), os.environ["B"])'
     first = '[Set up](other.md#set-up "do this first")'
     type_page(f"{first}\n```python\n{program}\n```\n```\na b\n```\n", tmp_path)
+
+
+def test_a_fragment_runs_in_the_gap_of_the_program_above(tmp_path: Path) -> None:
+    frame = "import asyncio\nasync def main(n):\n    ...  # here\nasyncio.run(main(7))"
+    fragment = "print(await asyncio.to_thread(int, n))"
+    type_page(f"```python\n{frame}\n```\n```python\n{fragment}\n```\n```\n7\n```", tmp_path)
 
 
 @pytest.mark.parametrize(
