@@ -22,9 +22,10 @@ _ASYNC_ONLY: Final = {"Ledger.pipeline", "Ledger.signed"}
 _OWN_BODIES: Final = {
     # Its source may block, so it must be read in the caller's thread and not on the event loop.
     "Ledger.submit_many": """
+    @checked
     def submit_many(
-        self, items: Iterable[TransactionInput], *, window: int = WINDOW,
-        wait: Wait = Wait.COMMITTED, timeout_seconds: float | None = None,
+        self, items: Source, *, window: Count = WINDOW,
+        wait: Wait = Wait.COMMITTED, timeout_seconds: Seconds | None = None,
     ) -> Iterator[TransactionResult]:
         \"""As `Ledger.submit_many`; `items` is read in the caller's thread and may block.\"""
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
@@ -43,6 +44,7 @@ thread may call. Iterators block in `next`.
 _OWN_IMPORTS: Final = {
     "Iterator": "from collections.abc import Iterator",
     "contextmanager": "from contextlib import contextmanager",
+    "checked": "from twinledger.arguments.checking import checked",
     "LoopThread": "from twinledger.client.blocking.loop_thread import LoopThread",
 }
 

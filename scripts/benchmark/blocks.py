@@ -249,7 +249,7 @@ def _full_policy() -> bytes:
 def _create_chain(folder: Path) -> Chain:
     """Creates a chain of the largest consortium, with full policies and one full-size twin."""
     chain = Chain.create(folder, members=list(map(_largest_member, count(), _NAMES)))
-    twins = [op.create_twin(_twin(number), op.changes_of({"p": 0})) for number in range(_TWINS)]
+    twins = [op.create_twin(_twin(number), set={"p": 0}) for number in range(_TWINS)]
     full = [op.set_property(f"p{number}", 0) for number in range(DEFAULT_LIMITS.max_properties)]
     parts = [twins[start : start + 500] for start in range(0, _TWINS, 500)]
     parts.append([op.create_twin(_FULL)])

@@ -178,7 +178,7 @@ class Chain:
 
     def _body(self, height: int, names: list[str]) -> bytes:
         if height == 1:
-            operations = [op.create_twin(name, op.changes_of({"flow": 0.0})) for name in names]
+            operations = [op.create_twin(name, set={"flow": 0.0}) for name in names]
         else:
             operations = [_operation(height, names)]
         transactions = [self.sign(height, one, salt=salt) for salt, one in enumerate(operations)]
@@ -190,4 +190,4 @@ def _operation(height: int, names: list[str]) -> operation_pb2.Operation:
     if height % 40 < len(names):
         build_operation = op.unrelate if height // 40 % 2 else op.relate
         return build_operation(name, "feeds", target)
-    return op.update_twin(name, op.changes_of({"flow": height / 2}, {"on": height % 2 == 0}))
+    return op.update_twin(name, set={"flow": height / 2}, desired={"on": height % 2 == 0})

@@ -111,13 +111,13 @@ def _fill(chain: Chain, twins: int) -> None:
     names = [f"pump-{number}" for number in range(twins)]
     for start in range(0, twins, PER_TRANSACTION):
         created = [
-            op.create_twin(name, op.changes_of({"flow": 1.0}))
+            op.create_twin(name, set={"flow": 1.0})
             for name in names[start : start + PER_TRANSACTION]
         ]
         _block(chain, *created)
     for number in range(UPDATES):
         values = {f"sensor-{sensor}": float(number) for sensor in range(PROPERTIES - 1)}
-        _block(chain, op.update_twin(PUMP, op.changes_of(values)))
+        _block(chain, op.update_twin(PUMP, set=values))
     for _ in range(5):
         _block(chain)
 

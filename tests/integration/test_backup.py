@@ -41,7 +41,7 @@ def written_to(node: SingleNode) -> Iterator[None]:
 
     def write() -> None:
         while not stop.is_set():
-            raw = node.transaction(op.update_twin("pump-7", op.changes_of({"flow": 1.0})))
+            raw = node.transaction(op.update_twin("pump-7", set={"flow": 1.0}))
             assert node.submit(raw, DEADLINE_S).receipt.outcome == "COMMITTED"
 
     writer = threading.Thread(target=write)
@@ -71,7 +71,7 @@ def backed_up(node: SingleNode, out: Path) -> int:
 
 def test_what_was_just_acknowledged_is_in_the_backup(node: SingleNode, tmp_path: Path) -> None:
     """Nothing is written after it, so the log does not yet record that it is committed."""
-    raw = node.transaction(op.update_twin("pump-7", op.changes_of({"flow": 2.0})))
+    raw = node.transaction(op.update_twin("pump-7", set={"flow": 2.0}))
     height = node.submit(raw, DEADLINE_S).receipt.height
     assert backed_up(node, tmp_path / "backup") >= height
 

@@ -3,15 +3,16 @@
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from typing import TypeVar
 
 import pytest
 
 from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
-from twinledger.client import Code, Identity, Ledger, Profile, Role, Wait, connect
+from twinledger.client import Code, Identity, Ledger, Permission, Profile, Role, Wait, connect
 from twinledger.client import operations as op
+from twinledger.client.reading import whole_twins
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
@@ -50,7 +51,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
             await ledger.identities.admit(device.identity, device.key.public_key, Role.DEVICE)
             await ledger.submit(
                 op.create_twin("tank-1"),
-                op.create_twin("pump-7", op.changes_of({"flow": 1.0, "label": "P7"}), model="m:1"),
+                op.create_twin("pump-7", set={"flow": 1.0, "label": "P7"}, model="m:1"),
                 op.relate("pump-7", "feeds", "tank-1"),
             )
             for flow in range(3):
@@ -149,5 +150,82 @@ def test_certified_receipts_are_proven(world: World):
         assert len({each.receipt.transaction_id for each in outcomes}) == 18
         with refused(Code.TWIN_EXISTS):
             await ledger.submit(op.create_twin("certified-1"), certified=True)
+
+    world.run(work)
+
+
+def test_a_list_has_whole_twins_and_reads_only_a_few_ahead(world: World, monkeypatch):
+    ids = [f"meter-{number:02}" for number in range(10)]
+    monkeypatch.setattr(whole_twins, "READ_AHEAD", 3)
+
+    async def work(ledger: Ledger) -> None:
+        await ledger.submit(*(op.create_twin(each, set={"flow": n}) for n, each in enumerate(ids)))
+        twins = await all_of(ledger.twins.list(prefix="meter-"))
+        assert [twin.id for twin in twins if twin.reported["flow"] in range(6, 10)] == ids[6:]
+
+        active = ledger.twins.list(prefix="meter-", only_active=True)
+        assert (await anext(active)).id == ids[0]
+        await ledger.twins.retire(ids[3])
+        assert [twin.id async for twin in active] == [*ids[1:3], *ids[4:]]
+
+    world.run(work)
+
+
+def test_a_summary_and_a_traced_twin_say_how_to_get_properties(world: World):
+    async def work(ledger: Ledger) -> None:
+        (summary,) = await all_of(ledger.twins.summaries(prefix="pump-7"))
+        assert (summary.id, summary.model) == ("pump-7", "m:1")
+        for twin in (summary, (await ledger.twins.trace("pump-7")).twins[0]):
+            for name in ("reported", "desired", "properties", "relationships", "partial"):
+                with pytest.raises(AttributeError, match=r"use twins\.get"):
+                    getattr(twin, name)
+
+    world.run(work)
+
+
+def test_hidden_parts_are_marked_in_a_list_and_never_pass_for_no_changes(world: World):
+    device = f"identity:{world.device.identity}"
+
+    async def hide(ledger: Ledger) -> None:
+        for each in ("safe-1", "safe-2"):
+            await ledger.twins.create(each, set={"flow": 1, "price": 2})
+        await ledger.access.revoke("safe-1", device, Permission.READ, path="reported/price")
+        await ledger.access.revoke("safe-2", device, Permission.READ)
+
+    async def read(ledger: Ledger) -> None:
+        (twin,) = await all_of(ledger.twins.list(prefix="safe-"))
+        assert (twin.id, twin.reported, twin.partial) == ("safe-1", {"flow": 1}, True)
+        creation, *_ = await all_of(ledger.twins.history("safe-1"))
+        assert (creation.withheld, creation.kind) == (True, None)
+        with refused(Code.ACCESS_DENIED):
+            _ = creation.changes
+
+    world.run(hide)
+    world.run(read, world.device)
+
+
+def test_histories_and_watches_give_changes_as_python_values(world: World):
+    async def work(ledger: Ledger) -> None:
+        start = (await ledger.twins.create("fan-0")).cursor
+        await ledger.twins.create("fan-1", set={"n": 1, "old": [b"x"]}, desired={"on": None})
+        await ledger.twins.update("fan-1", set={"flow": 2.5}, delete=["old"], increment={"n": 2})
+        await ledger.twins.relate("fan-1", "cools", "fan-0")
+        async with aclosing(ledger.watch("fan-1", after=start)) as updates:
+            watched = [await anext(updates) for _ in range(3)]
+        for each in (watched, await all_of(ledger.twins.history("fan-1"))):
+            assert [update.kind for update in each] == ["create_twin", "update_twin", "relate"]
+            assert [[astuple(change) for change in update.changes] for update in each] == [
+                [
+                    ("n", "reported", "set", 1),
+                    ("old", "reported", "set", [b"x"]),
+                    ("on", "desired", "set", None),
+                ],
+                [
+                    ("old", "reported", "delete", None),
+                    ("flow", "reported", "set", 2.5),
+                    ("n", "reported", "increment", 2),
+                ],
+                [],
+            ]
 
     world.run(work)

@@ -171,7 +171,7 @@ class World:
 async def fill(ledger: Ledger) -> None:
     await ledger.submit(
         op.create_twin("tank-1"),
-        op.create_twin("pump-7", op.changes_of({"flow": 1.0, "on": True}), model="m:1"),
+        op.create_twin("pump-7", set={"flow": 1.0, "on": True}, model="m:1"),
         op.relate("pump-7", "feeds", "tank-1"),
     )
     for flow in range(3):

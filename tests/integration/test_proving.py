@@ -40,7 +40,7 @@ async def filled(ledger: Ledger) -> tuple[int, int]:
     """Writes two twins with some updates; returns the heights of the last one and a later block."""
     created = [
         op.create_twin("tank-1"),
-        op.create_twin("pump-7", op.changes_of({"flow": 1.0, "label": "P7"})),
+        op.create_twin("pump-7", set={"flow": 1.0, "label": "P7"}),
         op.relate("pump-7", "feeds", "tank-1"),
     ]
     await ledger.submit(*created)

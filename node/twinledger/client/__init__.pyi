@@ -32,10 +32,13 @@ from twinledger.client.records.receipts import Stage as Stage
 from twinledger.client.records.receipts import TransactionReceipt as TransactionReceipt
 from twinledger.client.records.receipts import TransactionStatus as TransactionStatus
 from twinledger.client.records.receipts import Wait as Wait
+from twinledger.client.records.twins import Action as Action
+from twinledger.client.records.twins import ChangedProperty as ChangedProperty
 from twinledger.client.records.twins import Trace as Trace
 from twinledger.client.records.twins import TracedRelationship as TracedRelationship
 from twinledger.client.records.twins import TracedTwin as TracedTwin
 from twinledger.client.records.twins import Twin as Twin
+from twinledger.client.records.twins import TwinSummary as TwinSummary
 from twinledger.client.records.twins import TwinUpdate as TwinUpdate
 from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction

@@ -1,8 +1,9 @@
 """`ledger.access`: changes, reads and explains a twin's policy, and transfers ownership."""
 
 from collections.abc import Iterable, Sequence
-from datetime import datetime
 
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.client import operations
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
@@ -12,6 +13,7 @@ from twinledger.credentials.identity import Identity
 from twinledger.twins.access_rules import Effect, Permission
 
 
+@checked_methods
 class AccessControl:
     """The policies of a ledger's twins, available as `ledger.access`.
 
@@ -35,10 +37,10 @@ class AccessControl:
         permissions: Iterable[Permission],
         *,
         path: str = "",
-        expires_at: datetime | int | None = None,
+        expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Grants a subject permissions at and below a path, replacing its previous grant there.
 
@@ -55,10 +57,10 @@ class AccessControl:
         permissions: Iterable[Permission],
         *,
         path: str = "",
-        expires_at: datetime | int | None = None,
+        expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Denies a subject permissions at and below a path, overriding grants there or above.
 
@@ -79,7 +81,7 @@ class AccessControl:
         effect: Effect = Effect.GRANT,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Removes the rule with this path, subject and effect from the policy.
 
@@ -94,15 +96,15 @@ class AccessControl:
     async def sign_off(
         self,
         twin_id: str,
-        required: int,
+        required: Count,
         parties: Sequence[str],
         permissions: Iterable[Permission],
         *,
         path: str = "",
-        expires_at: datetime | int | None = None,
+        expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Requires `required` of the parties to sign every change at and below a path.
 
@@ -121,7 +123,7 @@ class AccessControl:
         path: str = "",
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Removes the sign-off at a path; this needs the signatures that the sign-off requires.
 
@@ -140,7 +142,7 @@ class AccessControl:
         *,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Transfers a twin to another member.
 
@@ -150,7 +152,7 @@ class AccessControl:
         operation = operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
         return await self._sender.commit(operation, timeout_seconds, authors)
 
-    async def policy(self, twin_id: str, *, timeout_seconds: float | None = None) -> TwinPolicy:
+    async def policy(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> TwinPolicy:
         """Returns the part of a policy that the caller may see; a `partial` one is not proven.
 
         Raises:
@@ -164,7 +166,7 @@ class AccessControl:
         path: str = "",
         *,
         identity: str = "",
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> Explanation:
         """Returns the permissions of an identity at a path, each with the deciding rule.
 

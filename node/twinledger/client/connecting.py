@@ -7,6 +7,8 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
+from twinledger.arguments.checking import checked
+from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.all_members import ask_all
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
 from twinledger.client.connection.failures import RETRYABLE, TLS_MISCONFIGURED, cancel_and_wait
@@ -43,13 +45,14 @@ and checks whether its first node is back."""
 _logger = logging.getLogger(__name__)
 
 
+@checked
 def connect(
     addresses: str | Sequence[str] = (),
     *,
     profile: Profile | str | Path | None = None,
     identity: Identity | None = None,
     chain_id: str | bytes | None = None,
-    timeout_seconds: float = TIMEOUT_SECONDS,
+    timeout_seconds: Seconds = TIMEOUT_SECONDS,
     discover: bool = True,
     insecure: bool = False,
     verify: bool = True,

@@ -1,9 +1,10 @@
 """`ledger.identities`: admits, revokes and lists identities, and rotates their keys."""
 
 from collections.abc import AsyncGenerator
-from datetime import datetime
 
-from twinledger.client import operations, wire
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Seconds, Time
+from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import rotate_key
 from twinledger.client.reading.single_node import read_consortium
@@ -19,6 +20,7 @@ from twinledger.v1 import consortium_service_pb2
 _PAGE_SIZE = 500
 
 
+@checked_methods
 class Identities:
     """A ledger's identities, as `ledger.identities`. Changing them needs an admin of the member."""
 
@@ -33,10 +35,10 @@ class Identities:
         public_key: bytes,
         role: Role,
         *,
-        valid_from: datetime | int = 0,
-        valid_until: datetime | int = 0,
+        valid_from: Time = 0,
+        valid_until: Time = 0,
         key_proof: bytes = b"",
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Admits an identity (member/name) with its Ed25519 public key, 32 bytes.
 
@@ -57,7 +59,7 @@ class Identities:
         return await self._sender.commit(operation, timeout_seconds)
 
     async def revoke(
-        self, identity: str, *, timeout_seconds: float | None = None
+        self, identity: str, *, timeout_seconds: Seconds | None = None
     ) -> TransactionReceipt:
         """Revokes an identity permanently; its name is never used again."""
         return await self._sender.commit(operations.revoke_identity(identity), timeout_seconds)
@@ -69,7 +71,7 @@ class Identities:
         *,
         author: Identity | None = None,
         key_proof: bytes = b"",
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Replaces an identity's Ed25519 key, 32 bytes; the old key can no longer sign.
 
@@ -91,8 +93,7 @@ class Identities:
 
         Each identity is proven, but the completeness of the list is not.
         """
-        request = wire.request(
-            consortium_service_pb2.ListIdentitiesRequest,
+        request = consortium_service_pb2.ListIdentitiesRequest(
             member=member,
             page_size=_PAGE_SIZE,
             after_identity=after,

@@ -1,9 +1,11 @@
 """`Ledger`, the connected client: the entry point of every call of the SDK."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, Sequence
 from typing import Final
 
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.client.access import AccessControl
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
@@ -20,7 +22,7 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.sending.pipeline import Pipeline, TransactionInput, results_of
+from twinledger.client.sending.pipeline import Pipeline, Source, TransactionInput, results_of
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
@@ -30,7 +32,6 @@ from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.v1 import ledger_service_pb2
 
@@ -38,6 +39,7 @@ WINDOW: Final = 1024
 """The default number of transactions that `submit_many` keeps in flight."""
 
 
+@checked_methods
 class Ledger:
     """A connected client.
 
@@ -97,7 +99,7 @@ class Ledger:
         self,
         *operations: Operation,
         authors: Sequence[Identity] = (),
-        lifetime_seconds: float | None = None,
+        lifetime_seconds: FiniteSeconds | None = None,
     ) -> SignedTransaction:
         """Signs a transaction without sending it, as `authors` or as this client's identity.
 
@@ -111,7 +113,7 @@ class Ledger:
         *operations: Operation,
         authors: Sequence[Identity] = (),
         certified: bool = False,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Submits operations that succeed or fail together, and waits until they are in a block.
 
@@ -135,7 +137,7 @@ class Ledger:
         transaction: SignedTransaction,
         *,
         certified: bool = False,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Sends a signed transaction, repeatedly if necessary, and waits as `submit` does.
 
@@ -151,7 +153,7 @@ class Ledger:
         )
 
     async def post(
-        self, transaction: SignedTransaction, *, timeout_seconds: float | None = None
+        self, transaction: SignedTransaction, *, timeout_seconds: Seconds | None = None
     ) -> TransactionStatus:
         """Sends a signed transaction and returns as soon as a node has accepted it.
 
@@ -165,7 +167,7 @@ class Ledger:
         question: Question,
         *,
         trusted: TrustedHead | None = None,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> Proof:
         """Requests a proof, and verifies that it is valid and answers the question.
 
@@ -187,11 +189,11 @@ class Ledger:
 
     async def submit_many(
         self,
-        items: Iterable[TransactionInput] | AsyncIterable[TransactionInput],
+        items: Source | AsyncIterable[TransactionInput],
         *,
-        window: int = WINDOW,
+        window: Count = WINDOW,
         wait: Wait = Wait.COMMITTED,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> AsyncGenerator[TransactionResult, None]:
         """Sends many transactions quickly, and yields each result when known, in any order.
 
@@ -220,9 +222,9 @@ class Ledger:
     def pipeline(
         self,
         *,
-        window: int = WINDOW,
+        window: Count = WINDOW,
         wait: Wait = Wait.COMMITTED,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> Pipeline:
         """Returns the pipeline behind `submit_many`, for callers that drive it themselves."""
         return Pipeline(
@@ -234,7 +236,7 @@ class Ledger:
         )
 
     async def transaction(
-        self, transaction_id: bytes, *, timeout_seconds: float | None = None
+        self, transaction_id: bytes, *, timeout_seconds: Seconds | None = None
     ) -> TransactionStatus:
         """Returns the status of a transaction; a receipt is proven once it is certified.
 
@@ -245,29 +247,25 @@ class Ledger:
         """
         return await self._reads.transaction(transaction_id, timeout_seconds)
 
-    async def block(self, height: int, *, timeout_seconds: float | None = None) -> Block:
+    async def block(self, height: int, *, timeout_seconds: Seconds | None = None) -> Block:
         """Returns the block at a height; 0 is genesis.
 
         Raises:
             LedgerError: BLOCK_NOT_FOUND.
         """
-        if height < 0:
-            raise LedgerError(Code.BAD_REQUEST, "a height is not negative")
         return await self._reads.block(height, timeout_seconds)
 
     def blocks(
         self, from_height: int = 0, to_height: int | None = None
     ) -> AsyncGenerator[Block, None]:
         """Yields blocks in order, up to `to_height` or endlessly; reconnects if necessary."""
-        if from_height < 0 or (to_height is not None and to_height < 0):
-            raise LedgerError(Code.BAD_REQUEST, "a height is not negative")
         return self._reads.blocks(from_height, to_height)
 
-    async def head(self, *, timeout_seconds: float | None = None) -> Head:
+    async def head(self, *, timeout_seconds: Seconds | None = None) -> Head:
         """Returns the newest certified block or, with `verify=False`, the newest executed one."""
         return await self._reads.head(timeout_seconds)
 
-    async def linearize(self, *, timeout_seconds: float | None = None) -> int:
+    async def linearize(self, *, timeout_seconds: Seconds | None = None) -> int:
         """Makes later reads see every write acknowledged to anyone so far; returns the height.
 
         A majority of the nodes confirms the height, so this needs a leader. Without it, reads see
@@ -304,7 +302,7 @@ class Ledger:
         return self._reads.watch(twin_ids, prefix, after)
 
     async def consortium(
-        self, *, allow_uncertified: bool = False, timeout_seconds: float | None = None
+        self, *, allow_uncertified: bool = False, timeout_seconds: Seconds | None = None
     ) -> ConsortiumState:
         """Returns the members with their admins and nodes, and the limits and rules they agreed on.
 
@@ -326,7 +324,7 @@ class Ledger:
         *,
         successor_id: str = "",
         admin: Identity | None = None,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> KeyEndorsement:
         """Signs the endorsement of a new witness key, which `update_node` and `replace_node` need.
 
@@ -351,7 +349,7 @@ class Ledger:
             state.consortium, self.chain_id, signer, NodeId(node_id), public_key, successor
         )
 
-    async def proposals(self, *, timeout_seconds: float | None = None) -> list[Proposal]:
+    async def proposals(self, *, timeout_seconds: Seconds | None = None) -> list[Proposal]:
         """Returns the newest proposals, at most a thousand, newest first.
 
         While too few members' nodes sign heads, it returns the proposals that several of them
@@ -362,7 +360,7 @@ class Ledger:
         """
         return await self._reads.proposals(timeout_seconds)
 
-    async def evidence(self, *, timeout_seconds: float | None = None) -> list[ListedEvidence]:
+    async def evidence(self, *, timeout_seconds: Seconds | None = None) -> list[ListedEvidence]:
         """Returns the checked evidence against witnesses, both the node's own and the ledger's.
 
         Raises:
@@ -374,7 +372,7 @@ class Ledger:
 
         return await self._session.read(attempt, timeout_seconds)
 
-    async def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
+    async def status(self, *, timeout_seconds: Seconds | None = None) -> NodeStatus:
         """Returns the status of the node that this client currently uses."""
         return await self._session.ask(read_status, timeout_seconds)
 

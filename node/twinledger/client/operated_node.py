@@ -8,6 +8,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.attempts import Attempts, Deadline
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
@@ -47,6 +49,7 @@ class ShutOut:
     warnings: tuple[str, ...]
 
 
+@checked_methods
 class OperatedNode:
     """One node, for the admins and operators of its member."""
 
@@ -55,12 +58,12 @@ class OperatedNode:
         self._session = session
         self._name = name
 
-    async def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
+    async def status(self, *, timeout_seconds: Seconds | None = None) -> NodeStatus:
         """Returns the node's status; auditors and other members' staff may ask for it too."""
         return await self._run(read_status, timeout_seconds)
 
     async def transfer_leadership(
-        self, to: str | None = None, *, timeout_seconds: float | None = None
+        self, to: str | None = None, *, timeout_seconds: Seconds | None = None
     ) -> Leadership:
         """Transfers this node's leadership to another node, and waits until that node leads.
 
@@ -79,7 +82,9 @@ class OperatedNode:
 
         return await self._run(attempt, timeout_seconds)
 
-    async def call_for_another_leader(self, *, timeout_seconds: float | None = None) -> Leadership:
+    async def call_for_another_leader(
+        self, *, timeout_seconds: Seconds | None = None
+    ) -> Leadership:
         """Makes this follower call for another leader, and waits until there is one.
 
         The leader is replaced once a majority of the voting nodes have each made this call.
@@ -105,7 +110,7 @@ class OperatedNode:
         )
         raise LedgerError(Code.TRANSFER_FAILED, detail)
 
-    async def drain(self, *, timeout_seconds: float | None = None) -> None:
+    async def drain(self, *, timeout_seconds: Seconds | None = None) -> None:
         """Makes the node refuse new writes, and waits until it is safe to stop.
 
         The node hands over leadership and finishes its current work; reads continue. It keeps
@@ -120,11 +125,11 @@ class OperatedNode:
                 raise LedgerError(Code.NOT_DRAINED, " ".join(waits_for).rstrip("."))
             await asyncio.sleep(_POLL_SECONDS)
 
-    async def take_writes(self, *, timeout_seconds: float | None = None) -> None:
+    async def take_writes(self, *, timeout_seconds: Seconds | None = None) -> None:
         """Ends draining, so that the node accepts writes again."""
         await self._drain(undo=True, seconds=self._seconds(timeout_seconds))
 
-    async def shut_out(self, member: str, *, timeout_seconds: float | None = None) -> ShutOut:
+    async def shut_out(self, member: str, *, timeout_seconds: Seconds | None = None) -> ShutOut:
         """Stops all traffic with a member's nodes, until `hear_again` or their removal.
 
         Raises:
@@ -132,7 +137,7 @@ class OperatedNode:
         """
         return await self._shut_out(member, undo=False, seconds=self._seconds(timeout_seconds))
 
-    async def hear_again(self, member: str, *, timeout_seconds: float | None = None) -> ShutOut:
+    async def hear_again(self, member: str, *, timeout_seconds: Seconds | None = None) -> ShutOut:
         """Resumes traffic with a member's nodes after `shut_out`."""
         return await self._shut_out(member, undo=True, seconds=self._seconds(timeout_seconds))
 

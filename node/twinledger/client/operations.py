@@ -5,10 +5,11 @@ several succeed or fail together. `from_json` reads any operation from its JSON 
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
 from typing import Any, Final, TypeAlias
 
-from twinledger.client.wire import Value, checked, microseconds, to_message
+from twinledger.arguments.checking import checked
+from twinledger.arguments.forms import Count, Microseconds, Time
+from twinledger.client.wire import Value, microseconds, request, to_message
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
@@ -17,11 +18,12 @@ from twinledger.consortium.governance.changes import (
 )
 from twinledger.consortium.governance.changes import Change as ProposedChange
 from twinledger.ledger import json_form
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.v1 import access_pb2, governance_pb2, operation_pb2
+from twinledger.v1 import access_pb2, governance_pb2, operation_pb2, value_pb2
 
 Operation: TypeAlias = operation_pb2.Operation
 Change: TypeAlias = operation_pb2.PropertyChange
@@ -37,7 +39,7 @@ _SECTIONS: Final = {
 @checked
 def set_property(path: str, value: Value, section: Section = Section.REPORTED) -> Change:
     """Sets a property to a value."""
-    return Change(path=path, section=_SECTIONS[section], set=to_message(value))
+    return Change(path=path, section=_SECTIONS[section], set=_value(value, "value"))
 
 
 @checked
@@ -49,22 +51,34 @@ def delete_property(path: str, section: Section = Section.REPORTED) -> Change:
 @checked
 def increment_property(path: str, amount: float, section: Section = Section.REPORTED) -> Change:
     """Adds to an int or a double; the amount must have the property's type."""
-    return Change(path=path, section=_SECTIONS[section], increment=to_message(amount))
+    return Change(path=path, section=_SECTIONS[section], increment=_value(amount, "amount"))
 
 
-def changes_of(
+def _changes(
     reported: Mapping[str, Value] | None = None,
     desired: Mapping[str, Value] | None = None,
     delete: Iterable[str] = (),
     increment: Mapping[str, float] | None = None,
 ) -> list[Change]:
     """Returns changes in the standard order: deletions, values, increments, desired values."""
-    return [
-        *(delete_property(path) for path in delete),
-        *(set_property(path, value) for path, value in (reported or {}).items()),
-        *(increment_property(path, amount) for path, amount in (increment or {}).items()),
-        *(set_property(path, value, Section.DESIRED) for path, value in (desired or {}).items()),
-    ]
+    changes = [delete_property(path) for path in delete]
+    for argument, values, section, field in (
+        ("set", reported, operation_pb2.SECTION_REPORTED, "set"),
+        ("increment", increment, operation_pb2.SECTION_REPORTED, "increment"),
+        ("desired", desired, operation_pb2.SECTION_DESIRED, "set"),
+    ):
+        for path, value in values.items() if values else ():
+            action: dict[str, Any] = {field: _value(value, f"{argument}[{path!r}]")}
+            changes.append(Change(path=path, section=section, **action))
+    return changes
+
+
+def _value(value: Value, argument: str) -> value_pb2.Value:
+    """Converts a value; an error names the argument that it came from."""
+    try:
+        return to_message(value)
+    except LedgerError as error:
+        raise LedgerError(error.code, f"{argument}: {error.detail}") from None
 
 
 @checked
@@ -73,12 +87,26 @@ def create_twin(
     changes: Iterable[Change] = (),
     *,
     model: str = "",
-    observed_at: datetime | int | None = None,
+    set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
+    desired: Mapping[str, Value] | None = None,
+    observed_at: Time | None = None,
 ) -> Operation:
-    """Creates a twin, owned by the member of the transaction's first author."""
+    """Creates a twin, owned by the member of the transaction's first author.
+
+    Args:
+        twin_id: Its id.
+        changes: Changes from `set_property`; they apply after `set` and `desired`.
+        model: The kind of thing it represents.
+        set: Its reported properties, by path.
+        desired: Its desired properties, by path.
+        observed_at: When the values were observed.
+    """
     return Operation(
         create_twin=operation_pb2.CreateTwin(
-            twin_id=twin_id, model=model, changes=changes, observed_at_us=_optional_us(observed_at)
+            twin_id=twin_id,
+            model=model,
+            changes=[*_changes(set, desired), *changes],
+            observed_at_us=_optional_us(observed_at),
         )
     )
 
@@ -86,16 +114,31 @@ def create_twin(
 @checked
 def update_twin(
     twin_id: str,
-    changes: Iterable[Change],
+    changes: Iterable[Change] = (),
     *,
+    set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
+    delete: Iterable[str] = (),
+    increment: Mapping[str, float] | None = None,
+    desired: Mapping[str, Value] | None = None,
     expected_version: int | None = None,
-    observed_at: datetime | int | None = None,
+    observed_at: Time | None = None,
 ) -> Operation:
-    """Changes properties of a twin, in the order listed."""
+    """Changes properties in the order `delete`, `set`, `increment`, `desired`, `changes`.
+
+    Args:
+        twin_id: The twin.
+        changes: Anything that the other arguments cannot say, such as deleting a desired property.
+        set: New values of reported properties, by path.
+        delete: The paths of reported properties to delete.
+        increment: Amounts to add to reported properties, by path.
+        desired: New values of desired properties, by path.
+        expected_version: Fail with VERSION_MISMATCH unless the twin has this version.
+        observed_at: When the values were observed.
+    """
     return Operation(
         update_twin=operation_pb2.UpdateTwin(
             twin_id=twin_id,
-            changes=changes,
+            changes=[*_changes(set, desired, delete, increment), *changes],
             expected_version=expected_version,
             observed_at_us=_optional_us(observed_at),
         )
@@ -109,7 +152,7 @@ def relate(
     target_id: str,
     *,
     expected_version: int | None = None,
-    observed_at: datetime | int | None = None,
+    observed_at: Time | None = None,
 ) -> Operation:
     """Adds a relationship from one twin to another."""
     return Operation(
@@ -130,7 +173,7 @@ def unrelate(
     target_id: str,
     *,
     expected_version: int | None = None,
-    observed_at: datetime | int | None = None,
+    observed_at: Time | None = None,
 ) -> Operation:
     """Removes a relationship."""
     return Operation(
@@ -150,7 +193,7 @@ def retire_twin(
     *,
     successor: str = "",
     expected_version: int | None = None,
-    observed_at: datetime | int | None = None,
+    observed_at: Time | None = None,
 ) -> Operation:
     """Retires a twin: it stays readable for ever, but its properties can no longer change."""
     return Operation(
@@ -170,7 +213,7 @@ def rule(
     *,
     path: str = "",
     effect: Effect = Effect.GRANT,
-    expires_at: datetime | int | None = None,
+    expires_at: Time | None = None,
 ) -> access_pb2.AccessRule:
     """Returns a rule that grants or revokes a subject's permissions at and below a path."""
     return access_pb2.AccessRule(
@@ -184,12 +227,12 @@ def rule(
 
 @checked
 def sign_off(
-    required: int,
+    required: Count,
     parties: Sequence[str],
     permissions: Iterable[Permission],
     *,
     path: str = "",
-    expires_at: datetime | int | None = None,
+    expires_at: Time | None = None,
 ) -> access_pb2.SignOff:
     """Returns a sign-off: `required` of the parties must sign changes at and below a path."""
     return access_pb2.SignOff(
@@ -284,8 +327,8 @@ def admit_identity(
     identity: str,
     public_key: bytes,
     role: Role,
-    valid_from: datetime | int = 0,
-    valid_until: datetime | int = 0,
+    valid_from: Time = 0,
+    valid_until: Time = 0,
     endorsement: KeyEndorsement | None = None,
     key_proof: bytes = b"",
 ) -> Operation:
@@ -340,20 +383,20 @@ def propose(ground: bytes, change: ProposedChange) -> Operation:
     message = governance_pb2.Propose(ground=ground)
     match change:
         case AdmitMember(join_file):
-            message.admit_member.join_file = join_file
+            message.admit_member.CopyFrom(request(governance_pb2.AdmitMember, join_file=join_file))
         case RemoveMember(member):
-            message.remove_member.member = member
+            message.remove_member.CopyFrom(request(governance_pb2.RemoveMember, member=member))
         case ChangeRules(rules, limits):
             message.change_rules.rules.extend(_rule_values(rules))
             message.change_rules.limits.extend(_rule_values(limits))
         case ChangeProtocol(version, activation_height):
-            message.change_protocol.version = version
-            message.change_protocol.activation_height = activation_height
+            fields = {"version": version, "activation_height": activation_height}
+            message.change_protocol.CopyFrom(request(governance_pb2.ChangeProtocol, **fields))
     return Operation(propose=message)
 
 
 def _rule_values(numbers: Iterable[tuple[str, int]]) -> list[governance_pb2.RuleValue]:
-    return [governance_pb2.RuleValue(name=name, value=value) for name, value in numbers]
+    return [request(governance_pb2.RuleValue, name=name, value=value) for name, value in numbers]
 
 
 @checked
@@ -376,7 +419,7 @@ def update_node(
     client_address: str | None = None,
     witness_key: bytes | None = None,
     log_key: bytes | None = None,
-    add_certificate: tuple[bytes, int] | None = None,
+    add_certificate: tuple[bytes, Microseconds] | None = None,
     remove_certificate: bytes | None = None,
     endorsement: KeyEndorsement | None = None,
     witness_key_proof: bytes = b"",
@@ -439,7 +482,7 @@ def submit_evidence(evidence: bytes) -> Operation:
     return Operation(submit_evidence=governance_pb2.SubmitEvidence(evidence=evidence))
 
 
-def _optional_us(time: datetime | int | None) -> int | None:
+def _optional_us(time: Time | None) -> int | None:
     return None if time is None else microseconds(time)
 
 
@@ -447,9 +490,10 @@ def _endorsement(endorsement: KeyEndorsement | None) -> governance_pb2.Endorseme
     if endorsement is None:
         return None
     admin, signature = endorsement
-    return governance_pb2.Endorsement(admin=admin, signature=signature)
+    return request(governance_pb2.Endorsement, admin=admin, signature=signature)
 
 
+@checked
 def from_json(content: Any, path: str = "") -> Operation:
     """Returns the operation that parsed JSON describes (docs/json.md).
 
@@ -486,7 +530,7 @@ def _expand(shorthand: str, entries: Any, path: str) -> list[Change]:
     if shorthand == "delete":
         if not isinstance(entries, list) or not all(isinstance(each, str) for each in entries):
             json_form.refuse(path, "expected a list of paths")
-        return changes_of(delete=entries)
+        return _changes(delete=entries)
     if not isinstance(entries, dict):
         json_form.refuse(path, "expected an object of paths and values")
     values: dict[str, Any] = {
@@ -494,5 +538,5 @@ def _expand(shorthand: str, entries: Any, path: str) -> list[Change]:
         for key, item in entries.items()
     }
     if shorthand == "increment":
-        return changes_of(increment=values)
-    return changes_of(desired=values) if shorthand == "desired" else changes_of(reported=values)
+        return _changes(increment=values)
+    return _changes(desired=values) if shorthand == "desired" else _changes(reported=values)

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from twinledger.arguments.checking import checked, checked_methods
+from twinledger.arguments.forms import Count
 from twinledger.client.wire import request
 from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
@@ -61,11 +63,13 @@ def head() -> Question:
     return Question("head", {})
 
 
+@checked
 def twin(twin_id: str, *, at: int | None = None) -> Question:
     """Asks for a whole twin at height `at`, by default at the newest certified height."""
     return Question("twin", {"twin_id": twin_id, "height": at})
 
 
+@checked
 def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
     """Asks for one property or relationship, or its absence; the others stay hidden.
 
@@ -74,42 +78,50 @@ def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
     return Question("property", {"twin_id": twin_id, "key": key, "height": at})
 
 
+@checked
 def absent(twin_id: str, *, at: int | None = None) -> Question:
     """Asks for proof that a twin does not exist."""
     return Question("absent", {"twin_id": twin_id, "height": at})
 
 
+@checked
 def history(twin_id: str, *, at: int | None = None) -> Question:
     """Asks for a twin's passport: the whole twin and every update it has had."""
     return Question("history", {"twin_id": twin_id, "height": at})
 
 
+@checked
 def silence(twin_id: str, after: int, until: int | None = None) -> Question:
     """Asks for proof that a twin had no update after height `after`, up to height `until`."""
     fields = {"twin_id": twin_id, "from_height": after, "to_height": until}
     return Question("silence", fields)
 
 
+@checked
 def transaction(transaction_id: bytes) -> Question:
     """Asks for proof that a transaction is in a block, with its receipt."""
     return Question("transaction", {"transaction_id": transaction_id})
 
 
+@checked
 def readable_twin(twin_id: str) -> Question:
     """Asks for a whole twin, or else for the readable part of it, as a claim of kind parts."""
     return Question("twin", {"twin_id": twin_id, "readable": True})
 
 
+@checked
 def block(height: int) -> Question:
     """Asks for a whole block."""
     return Question("block", {"height": height})
 
 
+@checked
 def state(keys: Iterable[bytes], *, at: int | None = None) -> Question:
     """Asks for the values of state keys (docs/formats, "State"), or for their absence."""
     return Question("state", {"keys": sorted(set(keys)), "height": at})
 
 
+@checked
 def parts(wanted: Mapping[str, Iterable[str]], *, at: int | None = None) -> Question:
     """Asks for twins' records by id, each with the properties and relationships at some keys.
 
@@ -121,17 +133,20 @@ def parts(wanted: Mapping[str, Iterable[str]], *, at: int | None = None) -> Ques
     return Question("parts", {"twins": twins, "height": at})
 
 
-def updates(twin_id: str, *, after_version: int = 0, page_size: int = 100) -> Question:
+@checked
+def updates(twin_id: str, *, after_version: int = 0, page_size: Count = 100) -> Question:
     """Asks for the readable transactions behind a twin's updates, as many as fit."""
     fields = {"twin_id": twin_id, "after_version": after_version, "page_size": page_size}
     return Question("updates", fields)
 
 
-def block_transactions(height: int, indexes: Iterable[int] = ()) -> Question:
+@checked
+def block_transactions(height: int, indexes: Iterable[Count] = ()) -> Question:
     """Asks for some readable transactions of a block; without indexes, for its header alone."""
     return Question("block_transactions", {"height": height, "indexes": sorted(set(indexes))})
 
 
+@checked_methods
 @dataclass(frozen=True, slots=True)
 class TrustedHead:
     """A verified head, at which later proofs may start instead of at genesis."""
@@ -153,6 +168,7 @@ class TrustedHead:
         return self.trust.size
 
 
+@checked_methods
 @dataclass(frozen=True, slots=True)
 class Proof:
     """A verified bundle.

@@ -1,12 +1,15 @@
 """`ledger.twins`: changes and reads twins."""
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
-from datetime import datetime
 
-from twinledger.client import operations, wire
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Count, Seconds, Time
+from twinledger.client import operations
+from twinledger.client.operations import Change
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.reading.whole_twins import whole_twins
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.twins import Trace, Twin, TwinUpdate
+from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
 from twinledger.queries.trace import Direction
@@ -21,12 +24,14 @@ _DIRECTIONS = {
 }
 
 
+@checked_methods
 class Twins:
     """A ledger's twins, available as `ledger.twins`.
 
-    Every change is a transaction of one operation. It returns the receipt once the change is in a
-    block, and raises LedgerError otherwise: `Rejected` if it is in a block but had no effect,
-    `OutcomeUnknown` if the deadline passed first.
+    Every change is a transaction of one operation, and takes the arguments of that operation's
+    function in `operations`. It returns the receipt once the change is in a block, and raises
+    LedgerError otherwise: `Rejected` if it is in a block but had no effect, `OutcomeUnknown` if the
+    deadline passed first.
     """
 
     def __init__(self, sender: Sender, reads: Reads) -> None:
@@ -36,39 +41,43 @@ class Twins:
     async def create(
         self,
         twin_id: str,
+        changes: Iterable[Change] = (),
         *,
         model: str = "",
         set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
         desired: Mapping[str, Value] | None = None,
-        observed_at: datetime | int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Creates a twin with reported (`set`) and `desired` properties, each keyed by path."""
-        changes = operations.changes_of(reported=set, desired=desired)
-        operation = operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)
+        operation = operations.create_twin(
+            twin_id, changes, model=model, set=set, desired=desired, observed_at=observed_at
+        )
         return await self._sender.commit(operation, timeout_seconds)
 
     async def update(
         self,
         twin_id: str,
+        changes: Iterable[Change] = (),
         *,
         set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
         delete: Iterable[str] = (),
         increment: Mapping[str, float] | None = None,
         desired: Mapping[str, Value] | None = None,
         expected_version: int | None = None,
-        observed_at: datetime | int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Changes properties, by path, in the order: `delete`, `set`, `increment`, `desired`.
-
-        With `expected_version` it fails with VERSION_MISMATCH unless the twin has that version.
-        Anything else, such as deleting a desired property, goes through `operations.update_twin`
-        and `ledger.submit`.
-        """
-        changes = operations.changes_of(set, desired, delete, increment)
+        """Changes properties, all or none; `operations.update_twin` explains the arguments."""
         operation = operations.update_twin(
-            twin_id, changes, expected_version=expected_version, observed_at=observed_at
+            twin_id,
+            changes,
+            set=set,
+            delete=delete,
+            increment=increment,
+            desired=desired,
+            expected_version=expected_version,
+            observed_at=observed_at,
         )
         return await self._sender.commit(operation, timeout_seconds)
 
@@ -79,10 +88,13 @@ class Twins:
         target_id: str,
         *,
         expected_version: int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Adds the relationship `name` from one twin to another."""
-        operation = operations.relate(source_id, name, target_id, expected_version=expected_version)
+        operation = operations.relate(
+            source_id, name, target_id, expected_version=expected_version, observed_at=observed_at
+        )
         return await self._sender.commit(operation, timeout_seconds)
 
     async def unrelate(
@@ -92,11 +104,12 @@ class Twins:
         target_id: str,
         *,
         expected_version: int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Removes a relationship."""
         operation = operations.unrelate(
-            source_id, name, target_id, expected_version=expected_version
+            source_id, name, target_id, expected_version=expected_version, observed_at=observed_at
         )
         return await self._sender.commit(operation, timeout_seconds)
 
@@ -106,15 +119,16 @@ class Twins:
         *,
         successor: str = "",
         expected_version: int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Retires a twin; `successor` names the twin that replaces it."""
         operation = operations.retire_twin(
-            twin_id, successor=successor, expected_version=expected_version
+            twin_id, successor=successor, expected_version=expected_version, observed_at=observed_at
         )
         return await self._sender.commit(operation, timeout_seconds)
 
-    async def get(self, twin_id: str, *, timeout_seconds: float | None = None) -> Twin:
+    async def get(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> Twin:
         """Returns a twin, in a state no older than this client's last receipt.
 
         Parts that this identity may not read are omitted, and the twin is then `partial`.
@@ -133,21 +147,27 @@ class Twins:
         only_active: bool = False,
         after: str = "",
     ) -> AsyncGenerator[Twin, None]:
-        """Yields twins in the order of their ids, without properties and relationships.
+        """Yields twins in the order of their ids, each as `get` returns it.
 
-        Pages are fetched as needed, each at its own height. Each twin is proven, but the
-        completeness of the list is not.
+        Twins are read as needed, each at its own height and at the cost of one `get`; `summaries`
+        is much cheaper. Each twin is proven, but the completeness of the list is not.
         """
-        request = wire.request(
-            twin_service_pb2.ListTwinsRequest,
-            prefix=prefix,
-            owner=owner,
-            model=model,
-            only_active=only_active,
-            page_size=_PAGE_SIZE,
-            after_id=after,
-        )
-        return self._reads.twins(request)
+        return whole_twins(self._reads, _list_request(prefix, owner, model, only_active, after))
+
+    def summaries(
+        self,
+        *,
+        prefix: str = "",
+        owner: str = "",
+        model: str = "",
+        only_active: bool = False,
+        after: str = "",
+    ) -> AsyncGenerator[TwinSummary, None]:
+        """Yields the twins that `list` does, but without properties and relationships.
+
+        Pages of 500 are fetched as needed, each at its own height and with one proof.
+        """
+        return self._reads.summaries(_list_request(prefix, owner, model, only_active, after))
 
     def history(self, twin_id: str, *, after_version: int = 0) -> AsyncGenerator[TwinUpdate, None]:
         """Yields a twin's updates, oldest first, at least up to its version when called.
@@ -158,8 +178,7 @@ class Twins:
         Raises:
             LedgerError: TWIN_NOT_FOUND.
         """
-        request = wire.request(
-            twin_service_pb2.GetHistoryRequest,
+        request = twin_service_pb2.GetHistoryRequest(
             twin_id=twin_id,
             after_version=after_version,
             page_size=_PAGE_SIZE,
@@ -171,17 +190,16 @@ class Twins:
         twin_id: str,
         direction: Direction = Direction.DOWNSTREAM,
         *,
-        max_depth: int = 10,
+        max_depth: Count = 10,
         names: Iterable[str] = (),
-        max_twins: int = 10_000,
-        timeout_seconds: float | None = None,
+        max_twins: Count = 10_000,
+        timeout_seconds: Seconds | None = None,
     ) -> Trace:
         """Returns the twins reachable over relationships, or only over those in `names`, if any.
 
         Each twin and relationship is proven; completeness and `truncated` are not.
         """
-        request = wire.request(
-            twin_service_pb2.TraceRequest,
+        request = twin_service_pb2.TraceRequest(
             twin_id=twin_id,
             direction=_DIRECTIONS[direction],
             max_depth=max_depth,
@@ -189,3 +207,16 @@ class Twins:
             max_twins=max_twins,
         )
         return await self._reads.trace(request, timeout_seconds)
+
+
+def _list_request(
+    prefix: str, owner: str, model: str, only_active: bool, after: str
+) -> twin_service_pb2.ListTwinsRequest:
+    return twin_service_pb2.ListTwinsRequest(
+        prefix=prefix,
+        owner=owner,
+        model=model,
+        only_active=only_active,
+        page_size=_PAGE_SIZE,
+        after_id=after,
+    )

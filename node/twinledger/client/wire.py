@@ -6,11 +6,11 @@ keeps the microsecond and needs no time zone. Tuples are written as lists. An ar
 rejects becomes a LedgerError.
 """
 
-import functools
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, ParamSpec, TypeAlias, TypeVar
+from enum import Enum
+from typing import Any, Final, TypeAlias, TypeVar
 
 from google.protobuf.message import Message
 
@@ -66,9 +66,11 @@ def from_message(message: value_pb2.Value) -> PropertyValue:
 def _canonical(value: Any, depth_left: int) -> PropertyValue:
     match value:
         case float():
-            return _finite(value)
-        case None | bool() | int() | str() | bytes() | Timestamp():
+            return _finite(float(value))  # subclasses too, such as NumPy's float64
+        case None | bool() | bytes() | Timestamp():
             return value
+        case int() | str():
+            return value.value if isinstance(value, Enum) else value
         case datetime():
             return Timestamp(microseconds(value))
         case Mapping():
@@ -97,28 +99,7 @@ def _check_depth(depth_left: int) -> None:
         raise LedgerError(Code.VALUE_TOO_DEEP, f"at most {MAX_DEPTH} lists and maps nest")
 
 
-Parameters = ParamSpec("Parameters")
-Built = TypeVar("Built")
 Kind = TypeVar("Kind", bound=Message)
-
-
-def checked(build: Callable[Parameters, Built]) -> Callable[Parameters, Built]:
-    """Decorates a builder so that an argument that protobuf rejects raises a LedgerError.
-
-    Examples are a negative version, an int that is too large, and text that is not UTF-8.
-
-    Raises:
-        LedgerError: BAD_REQUEST, naming the builder.
-    """
-
-    @functools.wraps(build)
-    def checking(*args: Parameters.args, **kwargs: Parameters.kwargs) -> Built:
-        try:
-            return build(*args, **kwargs)
-        except (ValueError, TypeError) as error:
-            raise LedgerError(Code.BAD_REQUEST, f"{build.__name__}: {error}") from error
-
-    return checking
 
 
 def request(kind: type[Kind], **fields: Any) -> Kind:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from twinledger.arguments.checking import checked_fields, checked_methods
 from twinledger.credentials.key_files import (
     AskPassphrase,
     passphrase_of_environment,
@@ -18,6 +19,8 @@ from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import MessageSigner, SigningKey
 
 
+@checked_fields
+@checked_methods
 @dataclass(frozen=True, slots=True)
 class Identity:
     """A named key that signs transactions for a member.

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from twinledger.arguments.checking import checked_fields, checked_methods
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.nodes import Node
 from twinledger.files.user_files import replace_file
@@ -23,6 +24,8 @@ _NODE: Final = frozenset({"id", "client_address", "peer_address", "certificates"
 _CHAIN_ID_BYTES: Final = 32
 
 
+@checked_fields
+@checked_methods
 @dataclass(frozen=True, slots=True)
 class TrustedNode:
     """A node of the consortium.
@@ -46,6 +49,8 @@ class TrustedNode:
         return cls(record.node_id, record.client_address, record.peer_address, certificates)
 
 
+@checked_fields
+@checked_methods
 @dataclass(frozen=True, slots=True)
 class Profile:
     """The chain and the nodes that a client trusts.

@@ -37,9 +37,8 @@ def test_create_sends_values_as_they_are_meant(talk: Run, node: FakeNode) -> Non
         "at": Timestamp(5),
         "text": "a=b",
     }
-    changes = operations.changes_of(reported=reported, desired={"flow": 15.0})
     expected = operations.create_twin(
-        "pump-7", changes, model="dtmi:x:Pump;1", observed_at=1_000_000
+        "pump-7", set=reported, desired={"flow": 15.0}, model="dtmi:x:Pump;1", observed_at=1_000_000
     )
     assert sent(node) == expected
 
@@ -50,13 +49,15 @@ def test_set_sends_every_kind_of_change(talk: Run, node: FakeNode) -> None:
         *("--increment", "hours=0.5", "--desired", "flow=15.0", "--expected-version", "3"),
     )
     assert done.exit_code == 0, done.stderr
-    changes = operations.changes_of(
-        reported={"flow": 13.0},
+    expected = operations.update_twin(
+        "pump-7",
+        set={"flow": 13.0},
         delete=["note"],
         increment={"starts": 1, "hours": 0.5},
         desired={"flow": 15.0},
+        expected_version=3,
     )
-    assert sent(node) == operations.update_twin("pump-7", changes, expected_version=3)
+    assert sent(node) == expected
 
 
 @pytest.mark.parametrize(

@@ -355,10 +355,13 @@ class FakeNode(
     def GetTwin(self, request: Any, context: Any) -> Any:
         self.reads.append(request)
         self._meet(self.read_steps, None, context)
-        if request.twin_id != "pump-7":
+        if request.twin_id not in ("pump-7", "twin-1", "twin-2", "twin-3"):
             abort(context, Refusal("TWIN_NOT_FOUND", detail=request.twin_id))
         twin = twin_service_pb2.Twin(
-            twin_id="pump-7", owner="utility", version=self.ledger.height, history_head=bytes(32)
+            twin_id=request.twin_id,
+            owner="utility",
+            version=self.ledger.height,
+            history_head=bytes(32),
         )
         return twin_service_pb2.GetTwinResponse(twin=twin, height=self.ledger.height)
 

@@ -24,7 +24,8 @@ from twinledger.twins.operations.registry import KINDS, read_operation
 EVERY_KIND = [
     operations.create_twin(
         "pump-7",
-        operations.changes_of(reported={"flow": 13.0, "n": 13}, desired={"flow": 15.0}),
+        set={"flow": 13.0, "n": 13},
+        desired={"flow": 15.0},
         model="dtmi:x:Pump;1",
         observed_at=-5,
     ),
@@ -114,11 +115,15 @@ def test_the_short_forms_stand_for_changes() -> None:
         "desired": {"flow": 15.0},
         "changes": [{"path": "last", "section": "reported", "set": None}],
     }
-    changes = operations.changes_of(
-        reported={"flow": 13.0}, desired={"flow": 15.0}, delete=["note"], increment={"starts": 1}
+    last = operations.set_property("last", None)
+    assert operations.from_json(content) == operations.update_twin(
+        "pump-7",
+        [last],
+        set={"flow": 13.0},
+        desired={"flow": 15.0},
+        delete=["note"],
+        increment={"starts": 1},
     )
-    changes.append(operations.set_property("last", None))
-    assert operations.from_json(content) == operations.update_twin("pump-7", changes)
 
 
 UPDATE: dict[str, Any] = {"operation": "update", "twin": "pump-7"}

@@ -132,7 +132,7 @@ def test_transactions_of_a_block_that_lowered_the_lifetime_cannot_be_replayed(
     rejected, lowering = (
         sign(chain.genesis.chain_id, [ADMIN], [operation], time_us + 3 * hour_us, salt)
         for operation, salt in (
-            (op.update_twin("pump-1", op.changes_of({"flow": 1.0})), b"r" * 16),
+            (op.update_twin("pump-1", set={"flow": 1.0}), b"r" * 16),
             (_changing_the_lifetime(chain, hour_us), b"l" * 16),
         )
     )

@@ -16,7 +16,7 @@ from twinledger.cli.shell.output import (
     time_text,
 )
 from twinledger.cli.shell.rendering import operation_text, value_text
-from twinledger.client import Cursor, Direction, Ledger, Twin, TwinUpdate
+from twinledger.client import Cursor, Direction, Ledger, Twin, TwinSummary, TwinUpdate
 from twinledger.ledger.json_form import record_to_json
 
 
@@ -82,14 +82,15 @@ def list_twins(
 ) -> None:
     """Lists twins in the order of their ids."""
 
-    async def work(ledger: Ledger) -> list[Twin]:
-        listing = ledger.twins.list(prefix=prefix, owner=owner, model=model, only_active=active)
+    async def work(ledger: Ledger) -> list[TwinSummary]:
+        listing = ledger.twins.summaries(
+            prefix=prefix, owner=owner, model=model, only_active=active
+        )
         return [twin async for twin in listing]
 
     twins = connection.run(work)
     if as_json:
-        details = ("properties", "relationships", "height", "partial")
-        print_json({"twins": [record_to_json(twin, without=details) for twin in twins]})
+        print_json({"twins": [record_to_json(twin, without=("height",)) for twin in twins]})
         return
     print_table(
         ("TWIN", "OWNER", "VERSION", "STATE", "MODEL"),
@@ -139,7 +140,7 @@ def _row(update: TwinUpdate) -> tuple[Any, ...]:
 
 
 def _summary(update: TwinUpdate) -> str:
-    partly = update.withheld and update.operation.WhichOneof("kind")
+    partly = update.withheld and update.kind
     return operation_text(update.operation) + (" (partly withheld)" if partly else "")
 
 

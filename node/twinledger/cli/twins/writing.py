@@ -78,8 +78,13 @@ def create(
     observed_at: int | None,
 ) -> Operation:
     """Creates a twin, owned by the member that signs."""
-    changes = operations.changes_of(assignments(values), assignments(desired))
-    return operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)
+    return operations.create_twin(
+        twin_id,
+        model=model,
+        set=assignments(values),
+        desired=assignments(desired),
+        observed_at=observed_at,
+    )
 
 
 @click.command(
@@ -118,11 +123,14 @@ def set_properties(
     """
     if not (values or desired or delete or increment):
         raise click.UsageError("say what to change, such as flow=12.5")
-    changes = operations.changes_of(
-        assignments(values), assignments(desired), delete, amounts(increment)
-    )
     return operations.update_twin(
-        twin_id, changes, expected_version=expected_version, observed_at=observed_at
+        twin_id,
+        set=assignments(values),
+        delete=delete,
+        increment=amounts(increment),
+        desired=assignments(desired),
+        expected_version=expected_version,
+        observed_at=observed_at,
     )
 
 

@@ -7,9 +7,10 @@ thread may call. Iterators block in `next`.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from datetime import datetime
 from pathlib import Path
 
+from twinledger.arguments.checking import checked
+from twinledger.arguments.forms import Count, FiniteSeconds, Seconds, Time
 from twinledger.client.access import AccessControl
 from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.connecting import connect
@@ -17,15 +18,15 @@ from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.identities import Identities
 from twinledger.client.ledger import WINDOW, Ledger
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
-from twinledger.client.operations import Operation
+from twinledger.client.operations import Change, Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
-from twinledger.client.records.twins import Trace, Twin, TwinUpdate
-from twinledger.client.sending.pipeline import TransactionInput
+from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
+from twinledger.client.sending.pipeline import Source
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
@@ -50,12 +51,13 @@ class SyncTwins:
     def create(
         self,
         twin_id: str,
+        changes: Iterable[Change] = (),
         *,
         model: str = "",
         set: Mapping[str, Value] | None = None,
         desired: Mapping[str, Value] | None = None,
-        observed_at: datetime | int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Creates a twin with reported (`set`) and `desired` properties, each keyed by path.
 
@@ -64,6 +66,7 @@ class SyncTwins:
         return self._thread.run(
             self._async.create(
                 twin_id,
+                changes,
                 model=model,
                 set=set,
                 desired=desired,
@@ -75,22 +78,24 @@ class SyncTwins:
     def update(
         self,
         twin_id: str,
+        changes: Iterable[Change] = (),
         *,
         set: Mapping[str, Value] | None = None,
         delete: Iterable[str] = (),
         increment: Mapping[str, float] | None = None,
         desired: Mapping[str, Value] | None = None,
         expected_version: int | None = None,
-        observed_at: datetime | int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Changes properties, by path, in the order: `delete`, `set`, `increment`, `desired`.
+        """Changes properties, all or none; `operations.update_twin` explains the arguments.
 
         See `Twins.update`.
         """
         return self._thread.run(
             self._async.update(
                 twin_id,
+                changes,
                 set=set,
                 delete=delete,
                 increment=increment,
@@ -108,7 +113,8 @@ class SyncTwins:
         target_id: str,
         *,
         expected_version: int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Adds the relationship `name` from one twin to another.
 
@@ -120,6 +126,7 @@ class SyncTwins:
                 name,
                 target_id,
                 expected_version=expected_version,
+                observed_at=observed_at,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -131,7 +138,8 @@ class SyncTwins:
         target_id: str,
         *,
         expected_version: int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Removes a relationship.
 
@@ -143,6 +151,7 @@ class SyncTwins:
                 name,
                 target_id,
                 expected_version=expected_version,
+                observed_at=observed_at,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -153,7 +162,8 @@ class SyncTwins:
         *,
         successor: str = "",
         expected_version: int | None = None,
-        timeout_seconds: float | None = None,
+        observed_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Retires a twin; `successor` names the twin that replaces it.
 
@@ -164,11 +174,12 @@ class SyncTwins:
                 twin_id,
                 successor=successor,
                 expected_version=expected_version,
+                observed_at=observed_at,
                 timeout_seconds=timeout_seconds,
             )
         )
 
-    def get(self, twin_id: str, *, timeout_seconds: float | None = None) -> Twin:
+    def get(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> Twin:
         """Returns a twin, in a state no older than this client's last receipt.
 
         See `Twins.get`.
@@ -184,12 +195,31 @@ class SyncTwins:
         only_active: bool = False,
         after: str = "",
     ) -> Iterator[Twin]:
-        """Yields twins in the order of their ids, without properties and relationships.
+        """Yields twins in the order of their ids, each as `get` returns it.
 
         See `Twins.list`.
         """
         return self._thread.iterate(
             self._async.list(
+                prefix=prefix, owner=owner, model=model, only_active=only_active, after=after
+            )
+        )
+
+    def summaries(
+        self,
+        *,
+        prefix: str = "",
+        owner: str = "",
+        model: str = "",
+        only_active: bool = False,
+        after: str = "",
+    ) -> Iterator[TwinSummary]:
+        """Yields the twins that `list` does, but without properties and relationships.
+
+        See `Twins.summaries`.
+        """
+        return self._thread.iterate(
+            self._async.summaries(
                 prefix=prefix, owner=owner, model=model, only_active=only_active, after=after
             )
         )
@@ -206,10 +236,10 @@ class SyncTwins:
         twin_id: str,
         direction: Direction = Direction.DOWNSTREAM,
         *,
-        max_depth: int = 10,
+        max_depth: Count = 10,
         names: Iterable[str] = (),
-        max_twins: int = 10000,
-        timeout_seconds: float | None = None,
+        max_twins: Count = 10000,
+        timeout_seconds: Seconds | None = None,
     ) -> Trace:
         """Returns the twins reachable over relationships, or only over those in `names`, if any.
 
@@ -240,10 +270,10 @@ class SyncIdentities:
         public_key: bytes,
         role: Role,
         *,
-        valid_from: datetime | int = 0,
-        valid_until: datetime | int = 0,
+        valid_from: Time = 0,
+        valid_until: Time = 0,
         key_proof: bytes = b"",
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Admits an identity (member/name) with its Ed25519 public key, 32 bytes.
 
@@ -261,7 +291,9 @@ class SyncIdentities:
             )
         )
 
-    def revoke(self, identity: str, *, timeout_seconds: float | None = None) -> TransactionReceipt:
+    def revoke(
+        self, identity: str, *, timeout_seconds: Seconds | None = None
+    ) -> TransactionReceipt:
         """Revokes an identity permanently; its name is never used again.
 
         See `Identities.revoke`.
@@ -275,7 +307,7 @@ class SyncIdentities:
         *,
         author: Identity | None = None,
         key_proof: bytes = b"",
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Replaces an identity's Ed25519 key, 32 bytes; the old key can no longer sign.
 
@@ -313,10 +345,10 @@ class SyncAccessControl:
         permissions: Iterable[Permission],
         *,
         path: str = "",
-        expires_at: datetime | int | None = None,
+        expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Grants a subject permissions at and below a path, replacing its previous grant there.
 
@@ -342,10 +374,10 @@ class SyncAccessControl:
         permissions: Iterable[Permission],
         *,
         path: str = "",
-        expires_at: datetime | int | None = None,
+        expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Denies a subject permissions at and below a path, overriding grants there or above.
 
@@ -373,7 +405,7 @@ class SyncAccessControl:
         effect: Effect = Effect.GRANT,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Removes the rule with this path, subject and effect from the policy.
 
@@ -394,15 +426,15 @@ class SyncAccessControl:
     def sign_off(
         self,
         twin_id: str,
-        required: int,
+        required: Count,
         parties: Sequence[str],
         permissions: Iterable[Permission],
         *,
         path: str = "",
-        expires_at: datetime | int | None = None,
+        expires_at: Time | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Requires `required` of the parties to sign every change at and below a path.
 
@@ -429,7 +461,7 @@ class SyncAccessControl:
         path: str = "",
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Removes the sign-off at a path; this needs the signatures that the sign-off requires.
 
@@ -452,7 +484,7 @@ class SyncAccessControl:
         *,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Transfers a twin to another member.
 
@@ -468,7 +500,7 @@ class SyncAccessControl:
             )
         )
 
-    def policy(self, twin_id: str, *, timeout_seconds: float | None = None) -> TwinPolicy:
+    def policy(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> TwinPolicy:
         """Returns the part of a policy that the caller may see; a `partial` one is not proven.
 
         See `AccessControl.policy`.
@@ -481,7 +513,7 @@ class SyncAccessControl:
         path: str = "",
         *,
         identity: str = "",
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> Explanation:
         """Returns the permissions of an identity at a path, each with the deciding rule.
 
@@ -499,7 +531,7 @@ class SyncOperatedNode:
         self._async = wrapped
         self._thread = thread
 
-    def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
+    def status(self, *, timeout_seconds: Seconds | None = None) -> NodeStatus:
         """Returns the node's status; auditors and other members' staff may ask for it too.
 
         See `OperatedNode.status`.
@@ -507,7 +539,7 @@ class SyncOperatedNode:
         return self._thread.run(self._async.status(timeout_seconds=timeout_seconds))
 
     def transfer_leadership(
-        self, to: str | None = None, *, timeout_seconds: float | None = None
+        self, to: str | None = None, *, timeout_seconds: Seconds | None = None
     ) -> Leadership:
         """Transfers this node's leadership to another node, and waits until that node leads.
 
@@ -517,7 +549,7 @@ class SyncOperatedNode:
             self._async.transfer_leadership(to, timeout_seconds=timeout_seconds)
         )
 
-    def call_for_another_leader(self, *, timeout_seconds: float | None = None) -> Leadership:
+    def call_for_another_leader(self, *, timeout_seconds: Seconds | None = None) -> Leadership:
         """Makes this follower call for another leader, and waits until there is one.
 
         See `OperatedNode.call_for_another_leader`.
@@ -526,28 +558,28 @@ class SyncOperatedNode:
             self._async.call_for_another_leader(timeout_seconds=timeout_seconds)
         )
 
-    def drain(self, *, timeout_seconds: float | None = None) -> None:
+    def drain(self, *, timeout_seconds: Seconds | None = None) -> None:
         """Makes the node refuse new writes, and waits until it is safe to stop.
 
         See `OperatedNode.drain`.
         """
         self._thread.run(self._async.drain(timeout_seconds=timeout_seconds))
 
-    def take_writes(self, *, timeout_seconds: float | None = None) -> None:
+    def take_writes(self, *, timeout_seconds: Seconds | None = None) -> None:
         """Ends draining, so that the node accepts writes again.
 
         See `OperatedNode.take_writes`.
         """
         self._thread.run(self._async.take_writes(timeout_seconds=timeout_seconds))
 
-    def shut_out(self, member: str, *, timeout_seconds: float | None = None) -> ShutOut:
+    def shut_out(self, member: str, *, timeout_seconds: Seconds | None = None) -> ShutOut:
         """Stops all traffic with a member's nodes, until `hear_again` or their removal.
 
         See `OperatedNode.shut_out`.
         """
         return self._thread.run(self._async.shut_out(member, timeout_seconds=timeout_seconds))
 
-    def hear_again(self, member: str, *, timeout_seconds: float | None = None) -> ShutOut:
+    def hear_again(self, member: str, *, timeout_seconds: Seconds | None = None) -> ShutOut:
         """Resumes traffic with a member's nodes after `shut_out`.
 
         See `OperatedNode.hear_again`.
@@ -617,7 +649,7 @@ class SyncLedger:
         self,
         *operations: Operation,
         authors: Sequence[Identity] = (),
-        lifetime_seconds: float | None = None,
+        lifetime_seconds: FiniteSeconds | None = None,
     ) -> SignedTransaction:
         """Signs a transaction without sending it, as `authors` or as this client's identity.
 
@@ -630,7 +662,7 @@ class SyncLedger:
         *operations: Operation,
         authors: Sequence[Identity] = (),
         certified: bool = False,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Submits operations that succeed or fail together, and waits until they are in a block.
 
@@ -647,7 +679,7 @@ class SyncLedger:
         transaction: SignedTransaction,
         *,
         certified: bool = False,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Sends a signed transaction, repeatedly if necessary, and waits as `submit` does.
 
@@ -658,7 +690,7 @@ class SyncLedger:
         )
 
     def post(
-        self, transaction: SignedTransaction, *, timeout_seconds: float | None = None
+        self, transaction: SignedTransaction, *, timeout_seconds: Seconds | None = None
     ) -> TransactionStatus:
         """Sends a signed transaction and returns as soon as a node has accepted it.
 
@@ -671,7 +703,7 @@ class SyncLedger:
         question: Question,
         *,
         trusted: TrustedHead | None = None,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> Proof:
         """Requests a proof, and verifies that it is valid and answers the question.
 
@@ -681,20 +713,21 @@ class SyncLedger:
             self._async.prove(question, trusted=trusted, timeout_seconds=timeout_seconds)
         )
 
+    @checked
     def submit_many(
         self,
-        items: Iterable[TransactionInput],
+        items: Source,
         *,
-        window: int = WINDOW,
+        window: Count = WINDOW,
         wait: Wait = Wait.COMMITTED,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> Iterator[TransactionResult]:
         """As `Ledger.submit_many`; `items` is read in the caller's thread and may block."""
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
         return self._thread.pump(pipeline, window, map(self._async.signed, items))
 
     def transaction(
-        self, transaction_id: bytes, *, timeout_seconds: float | None = None
+        self, transaction_id: bytes, *, timeout_seconds: Seconds | None = None
     ) -> TransactionStatus:
         """Returns the status of a transaction; a receipt is proven once it is certified.
 
@@ -704,7 +737,7 @@ class SyncLedger:
             self._async.transaction(transaction_id, timeout_seconds=timeout_seconds)
         )
 
-    def block(self, height: int, *, timeout_seconds: float | None = None) -> Block:
+    def block(self, height: int, *, timeout_seconds: Seconds | None = None) -> Block:
         """Returns the block at a height; 0 is genesis.
 
         See `Ledger.block`.
@@ -718,14 +751,14 @@ class SyncLedger:
         """
         return self._thread.iterate(self._async.blocks(from_height, to_height))
 
-    def head(self, *, timeout_seconds: float | None = None) -> Head:
+    def head(self, *, timeout_seconds: Seconds | None = None) -> Head:
         """Returns the newest certified block or, with `verify=False`, the newest executed one.
 
         See `Ledger.head`.
         """
         return self._thread.run(self._async.head(timeout_seconds=timeout_seconds))
 
-    def linearize(self, *, timeout_seconds: float | None = None) -> int:
+    def linearize(self, *, timeout_seconds: Seconds | None = None) -> int:
         """Makes later reads see every write acknowledged to anyone so far; returns the height.
 
         See `Ledger.linearize`.
@@ -749,7 +782,7 @@ class SyncLedger:
         return self._thread.iterate(self._async.watch(*twin_ids, prefix=prefix, after=after))
 
     def consortium(
-        self, *, allow_uncertified: bool = False, timeout_seconds: float | None = None
+        self, *, allow_uncertified: bool = False, timeout_seconds: Seconds | None = None
     ) -> ConsortiumState:
         """Returns the members with their admins and nodes, and the limits and rules they agreed on.
 
@@ -768,7 +801,7 @@ class SyncLedger:
         *,
         successor_id: str = "",
         admin: Identity | None = None,
-        timeout_seconds: float | None = None,
+        timeout_seconds: Seconds | None = None,
     ) -> KeyEndorsement:
         """Signs the endorsement of a new witness key, which `update_node` and `replace_node` need.
 
@@ -784,21 +817,21 @@ class SyncLedger:
             )
         )
 
-    def proposals(self, *, timeout_seconds: float | None = None) -> list[Proposal]:
+    def proposals(self, *, timeout_seconds: Seconds | None = None) -> list[Proposal]:
         """Returns the newest proposals, at most a thousand, newest first.
 
         See `Ledger.proposals`.
         """
         return self._thread.run(self._async.proposals(timeout_seconds=timeout_seconds))
 
-    def evidence(self, *, timeout_seconds: float | None = None) -> list[ListedEvidence]:
+    def evidence(self, *, timeout_seconds: Seconds | None = None) -> list[ListedEvidence]:
         """Returns the checked evidence against witnesses, both the node's own and the ledger's.
 
         See `Ledger.evidence`.
         """
         return self._thread.run(self._async.evidence(timeout_seconds=timeout_seconds))
 
-    def status(self, *, timeout_seconds: float | None = None) -> NodeStatus:
+    def status(self, *, timeout_seconds: Seconds | None = None) -> NodeStatus:
         """Returns the status of the node that this client currently uses.
 
         See `Ledger.status`.
@@ -820,7 +853,7 @@ def connect_sync(
     profile: Profile | str | Path | None = None,
     identity: Identity | None = None,
     chain_id: str | bytes | None = None,
-    timeout_seconds: float = TIMEOUT_SECONDS,
+    timeout_seconds: Seconds = TIMEOUT_SECONDS,
     discover: bool = True,
     insecure: bool = False,
     verify: bool = True,

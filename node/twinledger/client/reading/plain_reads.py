@@ -6,7 +6,6 @@
 from collections.abc import AsyncGenerator, Sequence
 from typing import Final
 
-from twinledger.client import wire
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import streams
@@ -15,7 +14,7 @@ from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState, identity_from_message
 from twinledger.client.records.receipts import Cursor, ProveReceipt, Stage, TransactionStatus
-from twinledger.client.records.twins import Trace, Twin, TwinUpdate
+from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
@@ -35,8 +34,7 @@ class PlainReads:
         """Returns a twin."""
 
         async def attempt(node: RemoteNode, seconds: float) -> Twin:
-            request = wire.request(
-                twin_service_pb2.GetTwinRequest,
+            request = twin_service_pb2.GetTwinRequest(
                 twin_id=twin_id,
                 min_height=self._session.seen.height,
             )
@@ -45,12 +43,15 @@ class PlainReads:
 
         return await self._session.read(attempt, timeout_seconds)
 
-    async def twins(self, request: twin_service_pb2.ListTwinsRequest) -> AsyncGenerator[Twin, None]:
-        """Yields twins without properties and relationships, page by page."""
+    async def summaries(
+        self, request: twin_service_pb2.ListTwinsRequest
+    ) -> AsyncGenerator[TwinSummary, None]:
+        """Yields summaries of twins, page by page."""
 
-        async def attempt(node: RemoteNode, seconds: float) -> tuple[list[Twin], str]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[list[TwinSummary], str]:
             page = await node.twins.ListTwins(request, timeout=seconds)
-            return [Twin.from_message(each, page.height) for each in page.twins], page.next_after_id
+            twins = [TwinSummary.from_message(each, page.height) for each in page.twins]
+            return twins, page.next_after_id
 
         while True:
             twins, request.after_id = await self._session.read(attempt)
@@ -135,7 +136,7 @@ class PlainReads:
 
     async def policy(self, twin_id: str, timeout_seconds: float | None) -> TwinPolicy:
         """Returns a twin's policy."""
-        request = wire.request(twin_service_pb2.GetAccessRequest, twin_id=twin_id)
+        request = twin_service_pb2.GetAccessRequest(twin_id=twin_id)
 
         async def attempt(node: RemoteNode, seconds: float) -> TwinPolicy:
             return TwinPolicy.from_message(await node.twins.GetAccess(request, timeout=seconds))
@@ -146,8 +147,8 @@ class PlainReads:
         self, twin_id: str, path: str, identity: str, timeout_seconds: float | None
     ) -> Explanation:
         """Returns an identity's permissions at a path, with the deciding rules."""
-        request = wire.request(
-            twin_service_pb2.ExplainAccessRequest, twin_id=twin_id, path=path, identity=identity
+        request = twin_service_pb2.ExplainAccessRequest(
+            twin_id=twin_id, path=path, identity=identity
         )
 
         async def attempt(node: RemoteNode, seconds: float) -> Explanation:
@@ -193,7 +194,7 @@ async def get_transaction(
     prove_receipt: ProveReceipt,
 ) -> TransactionStatus:
     """Returns a transaction's status; several nodes must confirm that it has no receipt."""
-    request = wire.request(ledger_service_pb2.GetTransactionRequest, transaction_id=transaction_id)
+    request = ledger_service_pb2.GetTransactionRequest(transaction_id=transaction_id)
     stages: dict[str, Stage] = {}  # by member
 
     async def attempt(node: RemoteNode, seconds: float) -> TransactionStatus:

@@ -10,7 +10,7 @@ from typing import Any
 
 from twinledger.client.records.chain import Block
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.twins import Twin
+from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PropertyValue
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code, LedgerError
@@ -47,9 +47,9 @@ def twin_of(claim: TwinClaim | PartsClaim, height: int) -> Twin:
     return _twin(part.id, part.record, leaves, height, partial=True)
 
 
-def twins_of(claim: PartsClaim, height: int) -> dict[str, Twin]:
-    """Returns the twins of a claim by id, without properties and relationships."""
-    return {each.id: _twin(each.id, each.record, (), height) for each in claim.twins}
+def summaries_of(claim: PartsClaim, height: int) -> dict[str, TwinSummary]:
+    """Returns the summaries of a claim's twins by id."""
+    return {each.id: _summary(each.id, each.record, height) for each in claim.twins}
 
 
 def relationships_of(claim: PartsClaim) -> dict[str, tuple[Relationship, ...]]:
@@ -70,14 +70,22 @@ def _twin(
     leaves: Iterable[DisclosedLeaf],
     height: int,
     *,
-    partial: bool = False,
+    partial: bool,
 ) -> Twin:
-    twin = records.TwinRecord.decode(TwinId(twin_id), record)
     disclosed = [
         (twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY), leaf.key.decode("ascii"), _leaf(leaf))
         for leaf in leaves
     ]
-    return Twin(
+    return _summary(twin_id, record, height).with_content(
+        (_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
+        (_relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP),
+        partial=partial,
+    )
+
+
+def _summary(twin_id: str, record: bytes, height: int) -> TwinSummary:
+    twin = records.TwinRecord.decode(TwinId(twin_id), record)
+    return TwinSummary(
         id=twin.twin_id,
         model=twin.model,
         owner=twin.owner,
@@ -85,12 +93,7 @@ def _twin(
         history_head=twin.history_head,
         retired=twin.retired,
         successor=twin.successor_id,
-        properties=tuple(_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
-        relationships=tuple(
-            _relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP
-        ),
         height=height,
-        partial=partial,
     )
 
 

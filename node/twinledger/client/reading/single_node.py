@@ -5,7 +5,6 @@ Each takes the node and a timeout in seconds, so it can be passed to `Session.re
 
 from typing import Final
 
-from twinledger.client import wire
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.records.chain import Block, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
@@ -32,7 +31,7 @@ async def read_consortium(node: RemoteNode, seconds: float) -> ConsortiumState:
 
 async def read_proposals(node: RemoteNode, seconds: float) -> tuple[int, list[Proposal]]:
     """Returns a node's height and the newest proposals, at most a thousand, newest first."""
-    request = wire.request(consortium_service_pb2.ListProposalsRequest, page_size=PROPOSALS_MAX)
+    request = consortium_service_pb2.ListProposalsRequest(page_size=PROPOSALS_MAX)
     response = await node.consortium.ListProposals(request, timeout=seconds)
     proposals = [Proposal.decode(each.number, each.record) for each in response.proposals]
     for each in proposals:
@@ -43,7 +42,7 @@ async def read_proposals(node: RemoteNode, seconds: float) -> tuple[int, list[Pr
 
 async def read_block(node: RemoteNode, seconds: float, height: int) -> Block:
     """Returns a block as one node reports it."""
-    request = wire.request(ledger_service_pb2.GetBlockRequest, height=height)
+    request = ledger_service_pb2.GetBlockRequest(height=height)
     return Block.from_message((await node.ledger.GetBlock(request, timeout=seconds)).block)
 
 

@@ -6,7 +6,6 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
-from twinledger.client import wire
 from twinledger.client.connection.attempts import Deadline, Pauses, Refusals
 from twinledger.client.connection.failures import end_if_cancelled, from_answer
 from twinledger.client.connection.nodes import RemoteNode
@@ -53,8 +52,7 @@ async def watch(
     cursor = after
 
     def open_stream(node: RemoteNode) -> AsyncIterator[twin_service_pb2.WatchResponse]:
-        request = wire.request(
-            twin_service_pb2.WatchRequest,
+        request = twin_service_pb2.WatchRequest(
             twin_ids=twin_ids,
             prefix=prefix,
             after=cursor.to_message(),
@@ -97,9 +95,7 @@ async def blocks(
 
 def stream_blocks(node: RemoteNode, from_height: int, to_height: int | None) -> BlockStream:
     """Opens a stream of blocks at one node."""
-    request = wire.request(
-        ledger_service_pb2.StreamBlocksRequest, from_height=from_height, to_height=to_height
-    )
+    request = ledger_service_pb2.StreamBlocksRequest(from_height=from_height, to_height=to_height)
     return node.ledger.StreamBlocks(request).__aiter__()
 
 

@@ -23,7 +23,7 @@ from twinledger.client.reading import proven_trace, verified_access, verified_st
 from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.light_client import KEYS_PER_QUESTION, LightClient
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
-from twinledger.client.reading.proven_records import block_of, check_receipt, twin_of, twins_of
+from twinledger.client.reading.proven_records import block_of, check_receipt, summaries_of, twin_of
 from twinledger.client.reading.single_node import (
     PROPOSALS_MAX,
     read_block,
@@ -34,7 +34,7 @@ from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
-from twinledger.client.records.twins import Trace, Twin, TwinUpdate
+from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.consortium import identities, members
 from twinledger.consortium.governance.proposals import (
     COUNT_KEY,
@@ -86,10 +86,12 @@ class VerifiedReads:
             await verified_access.twin_version(self._light, twin_id, timeout_seconds)
         raise LedgerError(Code.ANSWER_UNPROVEN, f"{twin_id} exists, and its content is refused")
 
-    async def twins(self, request: twin_service_pb2.ListTwinsRequest) -> AsyncGenerator[Twin, None]:
-        """Yields proven twins without properties and relationships; completeness is not proven."""
+    async def summaries(
+        self, request: twin_service_pb2.ListTwinsRequest
+    ) -> AsyncGenerator[TwinSummary, None]:
+        """Yields proven summaries of twins; completeness is not proven."""
 
-        async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[Twin], str]:
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[TwinSummary], str]:
             page = await node.twins.ListTwins(request, timeout=seconds)
             ids, next_id = [each.twin_id for each in page.twins], page.next_after_id
             _check_ascending(request.after_id, ids, next_id)
@@ -98,7 +100,7 @@ class VerifiedReads:
             if not wanted:
                 return (), ""
             answer = await self._light.ask(proofs.parts(wanted), seconds, hint_height=page.height)
-            twins = twins_of(answer.claim, answer.height)
+            twins = summaries_of(answer.claim, answer.height)
             if next_id and next_id not in twins:
                 if answer.height >= page.height:
                     detail = f"the page ends at {next_id}, which is not a twin"
@@ -109,7 +111,7 @@ class VerifiedReads:
         while True:
             twins, request.after_id = await self._session.read(attempt)
             for twin in twins:
-                if _matches(twin, request):
+                if matches(twin, request):
                     yield twin
             if not request.after_id:
                 return
@@ -379,7 +381,8 @@ Reads: TypeAlias = VerifiedReads | PlainReads
 """The two kinds of reads, which have the same methods."""
 
 
-def _matches(twin: Twin, request: twin_service_pb2.ListTwinsRequest) -> bool:
+def matches(twin: TwinSummary, request: twin_service_pb2.ListTwinsRequest) -> bool:
+    """Returns whether a twin passes the filters of a list."""
     return (
         twin.id.startswith(request.prefix)
         and (not request.owner or twin.owner == request.owner)

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
+from twinledger.arguments.checking import checked_methods
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.receipt import Receipt, Refusal
@@ -13,6 +14,7 @@ from twinledger.ledger.wire import read_message
 from twinledger.v1 import block_pb2, ledger_service_pb2, operator_service_pb2, transaction_pb2
 
 
+@checked_methods
 @dataclass(frozen=True, slots=True)
 class Block:
     """A block; its byte strings are exactly those that were hashed.

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from twinledger.arguments.checking import checked_methods
 from twinledger.consortium.governance.changes import Change
 from twinledger.consortium.governance.plan import Plan, plan
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
@@ -14,6 +15,7 @@ from twinledger.ledger.roles import Role
 from twinledger.v1 import consortium_service_pb2
 
 
+@checked_methods
 @dataclass(frozen=True, slots=True)
 class ConsortiumState:
     """The consortium's record and the protocol version at one height.

@@ -5,19 +5,22 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from twinledger.client.wire import request
+from twinledger.arguments.checking import checked_fields, checked_methods
+from twinledger.arguments.forms import Count
 from twinledger.ledger.errors import Code, LedgerError, printable
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.receipt import DETAIL_LENGTH_MAX, Event, EventKind, Outcome
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 
+@checked_fields
+@checked_methods
 @dataclass(frozen=True, slots=True, order=True)
 class Cursor:
     """A position in the chain: after transaction `index` of the block at `height`."""
 
     height: int
-    index: int
+    index: Count
 
     def __str__(self) -> str:
         return f"{self.height}:{self.index}"
@@ -44,12 +47,8 @@ class Cursor:
         return cls(message.height, message.index)
 
     def to_message(self) -> twin_service_pb2.Cursor:
-        """Returns the protobuf message.
-
-        Raises:
-            LedgerError: BAD_REQUEST if the height or the index is out of range.
-        """
-        return request(twin_service_pb2.Cursor, height=self.height, index=self.index)
+        """Returns the protobuf message."""
+        return twin_service_pb2.Cursor(height=self.height, index=self.index)
 
 
 @dataclass(frozen=True, slots=True)

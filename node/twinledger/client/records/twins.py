@@ -1,12 +1,14 @@
 """Twins, their updates and traces of their relationships, as reads return them."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, fields
+from enum import StrEnum
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.wire import PropertyValue, from_message
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import IdentityName, PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.transaction import TransactionId
@@ -25,11 +27,14 @@ def _origin(message: twin_service_pb2.Origin) -> Origin:
     )
 
 
+def _section(number: int) -> Section:
+    return Section.DESIRED if number == operation_pb2.SECTION_DESIRED else Section.REPORTED
+
+
 def _property(message: twin_service_pb2.Property) -> Property:
-    desired = message.section == operation_pb2.SECTION_DESIRED
     return Property(
         PropertyPath(message.path),
-        Section.DESIRED if desired else Section.REPORTED,
+        _section(message.section),
         from_message(message.value),
         _origin(message.origin),
     )
@@ -40,9 +45,17 @@ def _relationship(message: twin_service_pb2.Relationship) -> Relationship:
     return Relationship(name, target_id, _origin(message.origin))
 
 
+def _explain_missing(record: object, name: str) -> NoReturn:
+    """Raises the error for a missing attribute; for one that a whole twin has, with advice."""
+    text = f"{type(record).__name__!r} object has no attribute {name!r}"
+    if hasattr(Twin, name) and not name.startswith("_"):
+        text += "; only a whole twin has it: use twins.get(twin.id) or twins.list()"
+    raise AttributeError(text, name=name, obj=record)
+
+
 @dataclass(frozen=True, slots=True)
-class Twin:
-    """A twin at one height, with its properties and relationships.
+class TwinSummary:
+    """A twin at one height, without its properties and relationships.
 
     Attributes:
         id: Its id.
@@ -52,10 +65,7 @@ class Twin:
         history_head: The end of the hash chain over its updates, 32 bytes.
         retired: Whether it is retired.
         successor: The twin that replaced it, or None.
-        properties: Ordered by section and path; empty in a list of twins.
-        relationships: Outgoing, ordered by name and target; empty in a list of twins.
         height: The height at which it was read.
-        partial: Whether it has properties or relationships that this identity may not read.
     """
 
     id: str
@@ -65,9 +75,51 @@ class Twin:
     history_head: bytes
     retired: bool
     successor: str | None
+    height: int
+
+    if not TYPE_CHECKING:  # type checkers would accept every attribute
+        __getattr__ = _explain_missing
+
+    def with_content(
+        self,
+        properties: Iterable[Property],
+        relationships: Iterable[Relationship],
+        *,
+        partial: bool,
+    ) -> "Twin":
+        """Returns the whole twin."""
+        own = {each.name: getattr(self, each.name) for each in fields(TwinSummary)}
+        return Twin(
+            **own, properties=tuple(properties), relationships=tuple(relationships), partial=partial
+        )
+
+    @classmethod
+    def from_message(cls, message: twin_service_pb2.Twin, height: int) -> "TwinSummary":
+        """Converts the protobuf message."""
+        return cls(
+            id=message.twin_id,
+            model=message.model,
+            owner=message.owner,
+            version=message.version,
+            history_head=message.history_head,
+            retired=message.retired,
+            successor=message.successor_id or None,
+            height=height,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Twin(TwinSummary):
+    """A twin at one height, with its properties and relationships.
+
+    Attributes:
+        properties: Ordered by section and path.
+        relationships: Outgoing, ordered by name and target.
+        partial: Whether it has properties or relationships that this identity may not read.
+    """
+
     properties: tuple[Property, ...]
     relationships: tuple[Relationship, ...]
-    height: int
     partial: bool = False
 
     @property
@@ -92,19 +144,46 @@ class Twin:
     @classmethod
     def from_message(cls, message: twin_service_pb2.Twin, height: int) -> "Twin":
         """Converts the protobuf message."""
-        return cls(
-            id=message.twin_id,
-            model=message.model,
-            owner=message.owner,
-            version=message.version,
-            history_head=message.history_head,
-            retired=message.retired,
-            successor=message.successor_id or None,
-            properties=tuple(_property(each) for each in message.properties),
-            relationships=tuple(_relationship(each) for each in message.relationships),
-            height=height,
+        return TwinSummary.from_message(message, height).with_content(
+            map(_property, message.properties),
+            map(_relationship, message.relationships),
             partial=message.partial,
         )
+
+
+class Action(StrEnum):
+    """What a change does to a property."""
+
+    SET = "set"
+    DELETE = "delete"
+    INCREMENT = "increment"
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedProperty:
+    """One change of one property, as it was signed.
+
+    Attributes:
+        path: The property's path.
+        section: Its section.
+        action: What was done to it.
+        value: The value that was set, or the amount that was added; None for a deletion.
+    """
+
+    path: str
+    section: Section
+    action: Action
+    value: PropertyValue
+
+    @classmethod
+    def from_message(cls, message: operation_pb2.PropertyChange) -> "ChangedProperty":
+        """Converts the protobuf message; ANSWER_UNPROVEN if it does nothing."""
+        for action in Action:
+            if message.HasField(action.value):
+                deleted = action is Action.DELETE
+                value = None if deleted else from_message(getattr(message, action))
+                return cls(message.path, _section(message.section), action, value)
+        raise LedgerError(Code.ANSWER_UNPROVEN, "a change of a property does nothing")
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +193,7 @@ class TwinUpdate:
     Attributes:
         twin_id: The twin.
         version: Its version after the update.
-        operation: The operation, as it was signed.
+        operation: The protobuf message that was signed; `kind` and `changes` are easier to read.
         operation_index: The operation's position in its transaction, from 0.
         origin: The authors, the time and the position in the chain.
         cursor: Where to resume after processing this update. If more updates of the same
@@ -132,6 +211,28 @@ class TwinUpdate:
     origin: Origin
     cursor: Cursor
     withheld: bool = False
+
+    @property
+    def kind(self) -> str | None:
+        """The operation's name, such as `update_twin` or `relate`; None if entirely withheld."""
+        return self.operation.WhichOneof("kind")
+
+    @property
+    def changes(self) -> tuple[ChangedProperty, ...]:
+        """The changes of properties, in order; empty unless the twin was created or updated.
+
+        Raises:
+            LedgerError: ACCESS_DENIED if the operation is entirely withheld, so that an update
+                with unknown changes never passes for one without any.
+        """
+        if self.kind is None:
+            detail = (
+                f"the changes of version {self.version} of {self.twin_id} are withheld;"
+                " check update.withheld first, and read the twin with twins.get instead"
+            )
+            raise LedgerError(Code.ACCESS_DENIED, detail)
+        changes = getattr(getattr(self.operation, self.kind), "changes", ())
+        return tuple(map(ChangedProperty.from_message, changes))
 
     @classmethod
     def from_message(
@@ -176,6 +277,9 @@ class TracedTwin:
     id: str
     model: str
     depth: int
+
+    if not TYPE_CHECKING:
+        __getattr__ = _explain_missing
 
 
 @dataclass(frozen=True, slots=True)

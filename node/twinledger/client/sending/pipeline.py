@@ -9,10 +9,11 @@ whatever is queued when the stream becomes writable; no timer sets its size.
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Sequence
-from typing import TYPE_CHECKING, Final, Self, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Final, Self, TypeAlias
 
 import grpc.aio
 
+from twinledger.arguments.forms import READ_LATER
 from twinledger.client.connection.attempts import LATE_SECONDS, Pauses, Refusals
 from twinledger.client.connection.failures import (
     RETRYABLE,
@@ -58,6 +59,9 @@ _SIGNED_AT_ONCE: Final = 32
 
 TransactionInput: TypeAlias = Operation | Sequence[Operation] | SignedTransaction
 """An item of `submit_many`: a transaction's operations, or a signed transaction."""
+
+Source: TypeAlias = Annotated[Iterable[TransactionInput], READ_LATER]
+"""The items of `submit_many`, which may be endless."""
 
 Signing = Callable[[TransactionInput], SignedTransaction]
 

@@ -6,6 +6,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
+from twinledger.arguments.checking import checked_fields
+from twinledger.arguments.forms import Microseconds
 from twinledger.client.connection.failures import NoEffect, NotAccepted, Unconfirmed, from_answer
 from twinledger.client.operations import Operation
 from twinledger.credentials.identity import Identity
@@ -80,6 +82,7 @@ def _from_elsewhere() -> Deliveries:
     return Deliveries(1)
 
 
+@checked_fields
 @dataclass(frozen=True, slots=True)
 class SignedTransaction:
     """A signed transaction. Sending it twice, to any nodes, has one effect and gives one receipt.
@@ -93,7 +96,7 @@ class SignedTransaction:
 
     id: bytes
     raw: bytes
-    expires_at_us: int
+    expires_at_us: Microseconds
     deliveries: Deliveries = field(default_factory=_from_elsewhere, compare=False, repr=False)
 
     def check_size(self) -> None:

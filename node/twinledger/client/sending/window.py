@@ -79,7 +79,7 @@ class Window:
     def __init__(self, size: int) -> None:
         """`size` is the maximum number of transactions in flight."""
         if size < 1:
-            raise LedgerError(Code.BAD_REQUEST, "the window must be at least 1")
+            raise LedgerError(Code.BAD_REQUEST, "window must be at least 1")
         self._size = size
         self._added = 0
         self._unsettled: dict[int, Item] = {}

@@ -70,7 +70,7 @@ async def read_as(
         history = [
             _level(update)
             async for update in ledger.twins.history(tank)
-            if update.operation.HasField("update_twin")
+            if update.kind == "update_twin"
         ]
         trace = await ledger.twins.trace(
             pump, Direction.DOWNSTREAM, max_depth=_MAX_DEPTH, names=[FEEDS]
@@ -82,13 +82,14 @@ async def read_as(
 
 
 def _level(update: TwinUpdate) -> LevelReading:
-    (change,) = update.operation.update_twin.changes
-    if change.path != READING[Kind.TANK] or update.origin.observed_at_us is None:
+    (change,) = update.changes
+    level_m = change.value if change.path == READING[Kind.TANK] else None
+    if not isinstance(level_m, float) or update.origin.observed_at_us is None:
         raise ValueError(f"version {update.version} of {update.twin_id} is no level reading")
     return LevelReading(
         version=update.version,
         observed_at_us=update.origin.observed_at_us,
-        level_m=change.set.double_value,
+        level_m=level_m,
         author=update.origin.authors[0],
         height=update.origin.height,
     )

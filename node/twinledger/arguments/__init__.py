@@ -1,0 +1,8 @@
+"""Checks the arguments of the SDK's public functions against their annotations.
+
+A wrong argument would otherwise fail far from its cause, as an AttributeError, or not at all: text
+in place of a list of paths is a list of letters. The signature is the only definition of what a
+function takes. The SDK and its credentials use this package; a node's hot paths do not.
+
+Read in this order: ``checking`` (the decorators), then ``forms`` (what each annotation accepts).
+"""

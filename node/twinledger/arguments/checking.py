@@ -1,0 +1,91 @@
+"""Decorators that refuse a wrong argument before the function runs."""
+
+import functools
+import inspect
+from collections.abc import Callable
+from typing import Any, ParamSpec, TypeVar, cast
+
+from twinledger.arguments.forms import Check, MismatchError, check_of
+from twinledger.ledger.errors import LedgerError
+
+Parameters = ParamSpec("Parameters")
+Result = TypeVar("Result")
+Class = TypeVar("Class", bound=type)
+
+
+def checked(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
+    """Decorates a function so that it checks its arguments against their annotations.
+
+    A missing or unknown argument remains Python's own TypeError.
+
+    Raises:
+        LedgerError: BAD_REQUEST, or BAD_VALUE for a time without a time zone. It names the function
+            and the argument.
+    """
+    # Built at the first call, because most programs call few functions and imports cost time.
+    signature = functools.cache(lambda: _Signature(function))
+
+    def call(*args: Any, **kwargs: Any) -> Any:
+        return function(*signature().check(args, kwargs), **kwargs)
+
+    async def call_when_awaited(*args: Any, **kwargs: Any) -> Any:
+        return await call(*args, **kwargs)
+
+    wrapper = call_when_awaited if inspect.iscoroutinefunction(function) else call
+    return cast("Callable[Parameters, Result]", functools.wraps(function)(wrapper))
+
+
+def checked_methods(owner: Class) -> Class:
+    """Decorates a class so that all its public methods are `checked`."""
+    for name, member in list(vars(owner).items()):
+        if name.startswith("_"):
+            continue
+        if isinstance(member, classmethod):
+            setattr(owner, name, classmethod(checked(member.__func__)))
+        elif inspect.isfunction(member):
+            setattr(owner, name, checked(member))
+    return owner
+
+
+def checked_fields(record: Class) -> Class:
+    """Decorates a dataclass that callers build themselves, so that its constructor is `checked`."""
+    setattr(record, "__init__", checked(vars(record)["__init__"]))  # noqa: B010 - mypy forbids `=`
+    return record
+
+
+class _Signature:
+    """The checks of one function's parameters."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._function = function.__qualname__.removesuffix(".__init__")
+        self._positional: list[tuple[str, Check]] = []
+        self._variadic: tuple[str, Check] | None = None
+        self._by_name: dict[str, Check] = {}
+        for name, parameter in inspect.signature(function).parameters.items():
+            check = check_of(parameter.annotation)
+            if parameter.kind is parameter.VAR_POSITIONAL:
+                self._variadic = (name, check)
+                continue
+            self._by_name[name] = check
+            if parameter.kind is not parameter.KEYWORD_ONLY:
+                self._positional.append((name, check))
+
+    def check(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Any]:
+        """Returns the checked `args`, and replaces the values of `kwargs` with checked ones."""
+        values, name, named = list(args), "", len(self._positional)
+        try:
+            for position, value in enumerate(args):
+                if position < named:
+                    name, check = self._positional[position]
+                elif self._variadic:
+                    name, check = f"{self._variadic[0]}[{position - named}]", self._variadic[1]
+                else:
+                    break
+                values[position] = check(value)
+            for name, value in kwargs.items():
+                if name in self._by_name:
+                    kwargs[name] = self._by_name[name](value)
+        except MismatchError as mismatch:
+            detail = f"{self._function}: {name}{mismatch.rest}"
+            raise LedgerError(mismatch.code, detail) from None
+        return values
