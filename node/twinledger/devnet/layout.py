@@ -124,8 +124,12 @@ class Layout:
             LedgerError: CONFIG_INVALID when there is no such key, or its file holds another's;
                 KEY_LOCKED when it is sealed and `ask` gets no passphrase that opens it.
         """
-        wanted = name or f"{self.default_member}/{DEFAULT_IDENTITY}"
+        usual = f"{self.default_member}/{DEFAULT_IDENTITY}"
+        wanted = name or usual
         file = self.key_file(wanted)
+        if wanted != usual and not file.exists():
+            detail = f"{file.parent} has no key for {wanted}; name an identity like {usual}"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
         identity = Identity.load(file, ask)
         if identity.name != wanted:
             raise LedgerError(Code.CONFIG_INVALID, f"{file} is the key of {identity.name}")

@@ -69,6 +69,11 @@ def test_a_key_file_that_holds_the_key_of_somebody_else_is_refused(made: Layout)
     assert "is the key of sensors/admin" in raised.value.message
 
 
+def test_an_identity_without_a_key_is_answered_with_one_that_has_one(made: Layout) -> None:
+    with pytest.raises(LedgerError, match="no key for bob; name an identity like utility/admin"):
+        made.identity("bob")
+
+
 def test_the_first_members_admin_is_the_usual_identity(made: Layout) -> None:
     assert made.identity().name == "utility/admin"
     assert made.identity("sensors/admin").name == "sensors/admin"

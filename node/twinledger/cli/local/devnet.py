@@ -66,7 +66,11 @@ twinledger devnet down --dir D
 """,
 )
 def devnet() -> None:
-    """Runs a local consortium of real processes, one node for each member."""
+    """Runs a trial ledger (a devnet) on this machine, with made-up companies.
+
+    Each company has a real node of its own, and all their keys lie in the devnet's folder. Other
+    commands use it with --devnet FOLDER.
+    """
 
 
 @devnet.command(example="twinledger devnet up --nodes 4 --dir D --detach")
@@ -80,7 +84,7 @@ def devnet() -> None:
 @click.option("--insecure", is_flag=True, help="For a new devnet: encrypt nothing.")
 @json_option
 def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: bool) -> None:
-    """Creates a devnet, or restarts one that is down, and waits until it has a leader.
+    """Creates a trial ledger, or starts it again, and waits until it is ready.
 
     Without --detach it shows a live table and takes everything down on Ctrl-C. With --json it
     prints what `devnet status --json` prints.
@@ -161,7 +165,10 @@ def add(node_folder: Path, folder: Path, as_json: bool) -> None:
 @_DIR
 @json_option
 def kill(name: str, folder: Path, as_json: bool) -> None:
-    """Ends a node with SIGKILL, as a crash would."""
+    """Ends a node at once, as a crash would.
+
+    Name the node, or say `leader` for the one that currently puts changes in order.
+    """
     node = asyncio.run(Devnet.open(folder).kill(name))
     if as_json:
         print_json({"killed": node.name})
@@ -177,14 +184,16 @@ twinledger devnet restart --rolling --dir D
 """
 )
 @click.argument("name", metavar="[NODE|leader]", required=False)
-@click.option("--rolling", is_flag=True, help="All nodes, one by one, each drained first.")
+@click.option(
+    "--rolling", is_flag=True, help="All nodes, one by one, each after it has finished its work."
+)
 @_DIR
 @json_option
 def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> None:
     """Starts a node again on the same ports; stops it first if it is running.
 
-    With --rolling no client call fails: see `node drain`. It stops at the first node that cannot be
-    drained or does not come back.
+    With --rolling no client's request fails: see `node drain`. It stops at the first node that does
+    not become safe to stop or does not come back.
     """
     if rolling == (name is not None):
         raise click.UsageError("name a node, or say --rolling for all of them")

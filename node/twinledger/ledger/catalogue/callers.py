@@ -11,7 +11,7 @@ CALLERS: dict[Code, Entry] = {
         UNKNOWN_CALLER,
     ),
     Code.TOKEN_REFUSED: Entry(
-        "The node does not accept who is asking",
+        "The node cannot confirm who is asking",
         "Use a key that an admin of your member has registered, and this ledger's profile. A"
         " program that makes its own tokens needs one for each ledger, node and method.",
         UNKNOWN_CALLER,
