@@ -25,17 +25,18 @@ Check: TypeAlias = Callable[[Any], Any]
 
 @dataclass(frozen=True, slots=True)
 class Between:
-    """Marks the least and the greatest value of an `Annotated` number."""
+    """Marks the least and the greatest value of an `Annotated` number, and any unit to mention."""
 
     least: int
     greatest: float
+    unit: str = ""
 
 
 READ_LATER: Final = "read later"
 """Marks an `Annotated` iterable that may be endless; the function checks each item it reads."""
 
 Count: TypeAlias = Annotated[int, Between(0, 2**32 - 1)]
-Microseconds: TypeAlias = Annotated[int, Between(-(2**63), 2**63 - 1)]
+Microseconds: TypeAlias = Annotated[int, Between(-(2**63), 2**63 - 1, "microseconds since 1970")]
 Time: TypeAlias = datetime | Microseconds
 """A datetime with a time zone, or microseconds since 1970."""
 Seconds: TypeAlias = Annotated[float, Between(0, math.inf)]
@@ -117,9 +118,7 @@ def _form_of(annotation: Any) -> _Form:
     if isinstance(annotation, NewType):
         return _form_of(annotation.__supertype__)
     if origin is Annotated:
-        inner, mark = parts
-        content = _unchanged if mark == READ_LATER else partial(_number, mark)
-        return replace(_form_of(inner), content=content)
+        return _marked(_form_of(parts[0]), parts[1])
     if origin is Mapping:
         check_key, check_value = map(check_of, parts)
         return _Form("a dict", Mapping, content=partial(_entries, check_key, check_value))
@@ -129,6 +128,13 @@ def _form_of(annotation: Any) -> _Form:
         description = "a tuple" if origin is tuple else "a list"
         return _Form(description, origin, _NO_LISTS, partial(_items, check_of(parts[0])))
     return _PLAIN.get(annotation) or _form_of_class(origin or annotation)
+
+
+def _marked(form: _Form, mark: Between | str) -> _Form:
+    if not isinstance(mark, Between):  # READ_LATER
+        return replace(form, content=_unchanged)
+    description = f"{form.description} ({mark.unit})" if mark.unit else form.description
+    return replace(form, description=description, content=partial(_number, mark))
 
 
 def _form_of_class(kind: type) -> _Form:

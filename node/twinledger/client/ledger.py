@@ -32,6 +32,7 @@ from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.operations.nodes import endorse_witness
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
+from twinledger.ledger import names
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.v1 import ledger_service_pb2
 
@@ -298,8 +299,12 @@ class Ledger:
         It starts after the cursor `after`, or else at its first `anext`. After a lost connection it
         resumes at the same position, so nothing is left out. Save `update.cursor` to resume in
         another run.
+
+        Raises:
+            LedgerError: BAD_TWIN_ID for an id or a prefix that no twin can have, such as `pump-*`.
         """
-        return self._reads.watch(twin_ids, prefix, after)
+        watched = [names.twin_id(each) for each in twin_ids]
+        return self._reads.watch(watched, names.twin_id_prefix(prefix), after)
 
     async def consortium(
         self, *, allow_uncertified: bool = False, timeout_seconds: Seconds | None = None

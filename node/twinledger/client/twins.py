@@ -12,6 +12,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
+from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
 from twinledger.v1 import twin_service_pb2
 
@@ -213,7 +214,7 @@ def _list_request(
     prefix: str, owner: str, model: str, only_active: bool, after: str
 ) -> twin_service_pb2.ListTwinsRequest:
     return twin_service_pb2.ListTwinsRequest(
-        prefix=prefix,
+        prefix=twin_id_prefix(prefix),
         owner=owner,
         model=model,
         only_active=only_active,

@@ -8,14 +8,14 @@ rejects becomes a LedgerError.
 
 import math
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from enum import Enum
 from typing import Any, Final, TypeAlias, TypeVar
 
 from google.protobuf.message import Message
 
 from twinledger.ledger import values
-from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue, Timestamp
+from twinledger.ledger.canonical import EPOCH, MAX_DEPTH, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.v1 import value_pb2
@@ -27,7 +27,6 @@ Value: TypeAlias = "_Plain | Sequence[Value] | Mapping[str, Value]"
 """A value as writes accept it."""
 _Plain: TypeAlias = bool | int | float | str | bytes | Timestamp | datetime | None
 
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _READING: Final = Limits(max_value_depth=MAX_DEPTH)
 """A reader accepts any depth that a consortium's limit could have allowed."""
 
@@ -42,7 +41,7 @@ def microseconds(time: datetime | int) -> int:
         return time
     if time.tzinfo is None:
         raise LedgerError(Code.BAD_VALUE, f"{time.isoformat()} has no time zone")
-    return (time - _EPOCH) // timedelta(microseconds=1)
+    return (time - EPOCH) // timedelta(microseconds=1)
 
 
 def to_message(value: Value) -> value_pb2.Value:

@@ -11,6 +11,7 @@ import math
 import struct
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
@@ -30,12 +31,18 @@ _INT = struct.Struct(">q")
 _DOUBLE = struct.Struct(">d")
 _SIZE = struct.Struct(">I")
 
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
 
 @dataclass(frozen=True, slots=True)
 class Timestamp:
     """A point in time, microseconds since 1970. It is a type of its own, distinct from int."""
 
     us: int
+
+    def to_datetime(self) -> datetime:
+        """Returns it in UTC; raises OverflowError outside the years 1 to 9999."""
+        return EPOCH + timedelta(microseconds=self.us)
 
 
 # One line, with the recursion in aliases of its own: pyright cannot resolve it otherwise.

@@ -51,6 +51,14 @@ def twin_id(text: str) -> TwinId:
     return TwinId(text)
 
 
+def twin_id_prefix(text: str) -> str:
+    """Checks that a twin's id can begin with this text, or raises BAD_TWIN_ID."""
+    if text and not _TWIN_ID.fullmatch(text):
+        detail = f"no id begins with {excerpt(text)}; a prefix has no wildcards"
+        raise LedgerError(Code.BAD_TWIN_ID, detail)
+    return text
+
+
 def model(text: str) -> str:
     """Checks a twin's model, or raises BAD_MODEL."""
     if not _MODEL.fullmatch(text):

@@ -200,3 +200,15 @@ def _updates(count: int) -> list[Operation]:
         operations.update_twin("pump-7", [operations.set_property("flow", float(number))])
         for number in range(count)
     ]
+
+
+def test_a_closed_client_says_so_and_leaves_no_stream_behind(
+    node: FakeNode, identity: Identity
+) -> None:
+    with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
+        begun, unused, abandoned = (ledger.twins.list() for _ in range(3))
+        assert next(begun).id == next(abandoned).id == "twin-1"
+    for call in (lambda: ledger.twins.get("pump-7"), lambda: next(begun), lambda: next(unused)):
+        with pytest.raises(LedgerError, match="has been closed"):
+            call()
+    del abandoned  # an error in its cleanup would be a warning, and so fail the test

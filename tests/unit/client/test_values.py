@@ -123,3 +123,8 @@ def test_a_dollar_form_that_is_not_ours_is_refused(content: Any) -> None:
     with pytest.raises(LedgerError) as raised:
         value_from_json(content)
     assert raised.value.code is Code.BAD_VALUE
+
+
+def test_a_timestamp_converts_back_to_the_datetime_that_was_written() -> None:
+    time = datetime(2026, 12, 17, 1, 2, 3, 4, tzinfo=UTC)
+    assert Timestamp(microseconds(time)).to_datetime() == time

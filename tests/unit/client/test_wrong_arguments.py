@@ -257,3 +257,17 @@ def test_a_change_of_a_twin_takes_the_arguments_of_its_operation(
     *shared, timeout = inspect.signature(call).parameters.values()
     assert shared == [*inspect.signature(builder).parameters.values()]
     assert timeout.name == "timeout_seconds"
+
+
+def test_a_pattern_is_refused_rather_than_matching_nothing(connection: Mock) -> None:
+    ledger = Ledger(connection, connection)
+    for call in (ledger.watch, ledger.twins.list, ledger.twins.summaries):
+        with pytest.raises(LedgerError, match="a prefix has no wildcards"):
+            call(prefix="pump-*")
+    with pytest.raises(LedgerError, match="BAD_TWIN_ID"):
+        ledger.watch("pump-*")
+
+
+def test_seconds_in_place_of_a_time_are_refused_with_the_unit() -> None:
+    with pytest.raises(LedgerError, match="microseconds since 1970"):
+        ANY.create_twin("a", observed_at=1.8e9)

@@ -1,13 +1,15 @@
 """An event loop in a thread of its own, for callers that block."""
 
 import asyncio
+import inspect
 import threading
 import time
 from collections.abc import AsyncGenerator, Awaitable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from itertools import islice
-from typing import Final, Self, TypeVar
+from typing import Any, Final, Self, TypeVar
 
+from twinledger.client.connection.failures import client_closed
 from twinledger.client.sending.pipeline import Pipeline
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
@@ -29,6 +31,7 @@ class LoopThread:
             target=self._loop.run_forever, name="twinledger-client", daemon=True
         )
         self._thread.start()
+        self._streams: set[AsyncGenerator[Any, None]] = set()
 
     def __enter__(self) -> Self:
         return self
@@ -46,10 +49,24 @@ class LoopThread:
         try:
             yield result
         finally:
-            self.run(context.__aexit__(None, None, None))
+            try:
+                self.run(self._close_streams())
+            finally:
+                self.run(context.__aexit__(None, None, None))
+
+    async def _close_streams(self) -> None:
+        """Closes the streams that callers left unfinished, while their connections are open."""
+        for stream in self._streams.copy():
+            if not getattr(stream, "ag_running", False):  # otherwise another thread waits for it
+                self._streams.discard(stream)
+                await stream.aclose()
 
     def run(self, awaitable: Awaitable[Result]) -> Result:
-        """Runs an awaitable on the loop and returns its result."""
+        """Runs an awaitable on the loop and returns its result; BAD_REQUEST once it is closed."""
+        if self._loop.is_closed():
+            if inspect.iscoroutine(awaitable):
+                awaitable.close()
+            raise client_closed()
         future = asyncio.run_coroutine_threadsafe(_awaited(awaitable), self._loop)
         try:
             return future.result()
@@ -60,15 +77,19 @@ class LoopThread:
 
     def iterate(self, items: AsyncGenerator[Item, None]) -> Iterator[Item]:
         """Yields the items of an asynchronous generator that runs on the loop."""
+        self._streams.add(items)
         try:
-            while True:
+            while items in self._streams:
                 try:
-                    item = self.run(anext(items))
+                    item = self.run(_next(items))
                 except StopAsyncIteration:
                     return
                 yield item
+            raise client_closed()  # an end would pass for a complete list
         finally:
-            self.run(items.aclose())
+            if items in self._streams and not self._loop.is_closed():
+                self._streams.discard(items)
+                self.run(items.aclose())
 
     def pump(
         self, pipeline: Pipeline, window: int, source: Iterable[SignedTransaction]
@@ -104,6 +125,11 @@ class LoopThread:
 
 async def _awaited(awaitable: Awaitable[Result]) -> Result:
     return await awaitable
+
+
+async def _next(items: AsyncGenerator[Item, None]) -> Item:
+    """Calls `anext` in the loop's thread; only then does the loop know the generator."""
+    return await anext(items)
 
 
 def _chunk(source: Iterator[Item], room: int) -> list[Item]:

@@ -246,6 +246,11 @@ def _without_repetition(description: str, address: str) -> str:
     return re.sub(rf"{repeated}(: Failed to connect to remote host)?", "", description)
 
 
+def client_closed() -> LedgerError:
+    """Returns the error for a call after the end of the client's `with`."""
+    return LedgerError(Code.BAD_REQUEST, "this client has been closed; use it inside its `with`")
+
+
 def is_unread(failure: LedgerError) -> bool:
     """Returns whether this failure of a stream shows that the node read none of it."""
     refused = isinstance(failure, NotAccepted) and failure.code in _AUTHENTICATION_FAILURES

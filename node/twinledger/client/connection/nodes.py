@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 import grpc.aio
 
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.connection.failures import cancel_and_wait, client_closed
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.credentials.certificates import fingerprint
 from twinledger.credentials.channels import is_connected, open_channel
@@ -173,7 +173,7 @@ class Nodes:
                 usable certificate.
         """
         if self._closed:
-            raise LedgerError(Code.BAD_REQUEST, "this client has been closed")
+            raise client_closed()
         for endpoint in self._endpoints:
             if endpoint.address not in without:
                 with suppress(LedgerError):
