@@ -1,0 +1,20 @@
+"""The figures of docs/operations/capacity.md are those that the stores produce."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from scripts.benchmark.disk import SENDINGS, bytes_per_reading
+
+PAGE = Path(__file__).resolve().parents[3] / "docs" / "operations" / "capacity.md"
+ROW = re.compile(r"^\| [^|]+ \| (\d+) \| (\d+) \|", re.MULTILINE)
+
+
+@pytest.mark.parametrize(
+    "row", [1, *(pytest.param(row, marks=pytest.mark.full) for row in (0, 2, 3))]
+)
+def test_a_reading_takes_as_much_disk_as_the_page_says(row: int) -> None:
+    promised = [int(cell) for cell in ROW.findall(PAGE.read_text())[row]]
+    measured = [bytes_per_reading(SENDINGS[row], 200, pruned=pruned) for pruned in (False, True)]
+    assert measured == pytest.approx(promised, rel=0.15)
