@@ -5,6 +5,8 @@
     python verify.py FILE CHAIN_ID             for a bundle anchored at genesis
     python verify.py FILE --trusted-head FILE  for one anchored at a head that was verified before
 
+Take CHAIN_ID from the members, never from the bundle: anybody can make up a chain that fits.
+
 It is written from the README.md beside it and shares no code with twinledger. It prints PROVEN and
 the subject of the claim, or the name of the error, and exits 0 or 1. `twinledger verify` prints
 everything that is proven.
@@ -16,6 +18,7 @@ import json
 import re
 import struct
 import sys
+from contextlib import contextmanager
 from hashlib import sha256
 
 from nacl.bindings import crypto_sign_open
@@ -32,6 +35,15 @@ class Refused(Exception):
 def need(condition, name):
     if not condition:
         raise Refused(name)
+
+
+@contextmanager
+def reading(name):
+    """Refuses content of the wrong shape. A correct hash or signature says nothing about shape."""
+    try:
+        yield
+    except (ValueError, LookupError, TypeError, AttributeError, RecursionError, Refused):
+        raise Refused(name) from None
 
 
 def domain(name, content):
@@ -249,7 +261,7 @@ def check_consistency(previous, head, raw):
     if previous is None:
         return need(not path, name)
     first, second = previous["size"], head["size"]
-    need(first <= second, name)
+    need(0 < first <= second <= 1 << 64, name)  # from size 0 the loop below would never end
     if first == second:
         return need(not path and previous["root"] == head["root"], name)
     if first & (first - 1) == 0:
@@ -385,7 +397,7 @@ def witness_set(members, own_quorum):
 
 def set_of_genesis(body):
     """Returns the witness set of a genesis body whose hash the caller checks or reports."""
-    try:
+    with reading("PROOF_MEMBERS"):
         content = json.loads(body)
         members = [
             (
@@ -398,10 +410,9 @@ def set_of_genesis(body):
         own = content.get("rules", {}).get("certificate_quorum", 0)
         need(content["format"] == 1 and members and type(own) is int, "PROOF_MEMBERS")
         return witness_set(members, own)
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        raise Refused("PROOF_MEMBERS") from None
 
 
+@reading("PROOF_MEMBERS")
 def set_of_record(raw, header):
     """Checks that a header commits to a consortium's record, and returns its witness set."""
     need(domain("consortium", raw) == header["consortium"], "PROOF_MEMBERS")
@@ -466,7 +477,7 @@ def recover(trust, proof):
     """Follows a recovery. The admins signed its fork, and the file proves the fork's head."""
     name = "PROOF_RECOVERY"
     body, lines = signed_file(proof["recovery"], name)
-    try:
+    with reading(name):
         content = json.loads(body)
         need(content["chain_id"] == trust["chain"].hex(), name)
         fork = content["fork"]
@@ -480,17 +491,15 @@ def recover(trust, proof):
         need(content["epoch"] == at_fork["set"]["epoch"] + 1, name)
         check_signers(domain("recovery", body), lines, at_fork["set"], name)
         joining = [json.loads(text.encode().partition(b"\n\n")[0]) for text in content["members"]]
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError, Refused):
-        raise Refused(name) from None
-    fresh = [
-        (
-            m["name"],
-            at_fork["set"]["record"]["members"][m["name"]]["admins"],
-            [(m["node"]["id"], bytes.fromhex(m["node"]["witness_key"]), True, False)],
-        )
-        for m in joining
-    ]
-    signers = witness_set(fresh, at_fork["set"]["record"]["rules"]["certificate_quorum"])
+        fresh = [
+            (
+                m["name"],
+                at_fork["set"]["record"]["members"][m["name"]]["admins"],
+                [(m["node"]["id"], bytes.fromhex(m["node"]["witness_key"]), True, False)],
+            )
+            for m in joining
+        ]
+        signers = witness_set(fresh, at_fork["set"]["record"]["rules"]["certificate_quorum"])
     need(trust["set"]["epoch"] < content["epoch"], name)
     need(trust["head"] is None or trust["head"]["size"] <= size, "PROOF_TRUNCATED")
     check_consistency(trust["head"], at_fork["head"], proof["consistency"])
@@ -655,11 +664,24 @@ def state_path(twin_id):
     return domain("state-path", b"twin/" + twin_id.encode())
 
 
+@reading("PROOF_STATE")
+def read_twin(raw):
+    record, _ = read_value(raw)
+    return {part: record[part] for part in ("version", "history", "property_root")}
+
+
+@reading("PROOF_TRANSACTION")
+def read_receipt(raw):
+    """Returns a receipt's transaction id and its outcome."""
+    _, transaction_id, outcome, _ = read_value(raw)[0]
+    return transaction_id, outcome
+
+
 def checked_twin(twin_id, proof, head):
     header = check_inclusion(head, proof["block"])
     value_hash = domain("state-value", proof["record"])
     check_state(header["state"], state_path(twin_id), value_hash, proof["proof"], "PROOF_STATE")
-    return header, read_value(proof["record"])[0]
+    return header, read_twin(proof["record"])
 
 
 def whole_twin(claim, head):
@@ -733,7 +755,7 @@ def check_outcome(claim, header):
             pair = (sibling, node) if sides >> level & 1 else (node, sibling)
             node = node_hash(*pair)
         need(node == header[f"{part}s"], name)
-    _, transaction_id, outcome, _ = read_value(claim["receipt"])[0]
+    transaction_id, outcome = read_receipt(claim["receipt"])
     # A copy that did not consume its id is not an outcome: the transaction may have one elsewhere.
     need(outcome in ("COMMITTED", "REJECTED"), name)
     body, signatures = read_message(claim["transaction"], SIGNED_TRANSACTION, name)
@@ -757,6 +779,8 @@ def check_block(claim, head):
     header = check_inclusion(head, claim["block"])
     for part in ("transactions", "receipts"):
         need(root_over(claim[part]) == header[part], "PROOF_TRANSACTION")
+    for receipt in claim["receipts"]:
+        read_receipt(receipt)
 
 
 def check_values(claim, head):
@@ -776,7 +800,7 @@ def check_parts(claim, head):
     for each in claim["twins"]:
         path, value_hash = state_path(each["id"]), domain("state-value", each["record"])
         check_state(header["state"], path, value_hash, each["proof"], "PROOF_STATE")
-        property_root = read_value(each["record"])[0]["property_root"]
+        property_root = read_twin(each["record"])["property_root"]
         ascending([item["leaf"]["key"] for item in each["leaves"]], "PROOF_PROPERTY")
         for item in each["leaves"]:
             path, value_hash = twin_path(item["leaf"]["key"]), twin_value(item["leaf"])
@@ -918,7 +942,7 @@ def about(raw):
     if "leaf" in claim and claim["leaf"] is None:
         names.append("which it has not")
     if "receipt" in claim:
-        _, transaction_id, outcome, _ = read_value(claim["receipt"])[0]
+        transaction_id, outcome = read_receipt(claim["receipt"])
         names += [transaction_id.hex(), outcome]
     return ", ".join([claim["kind"], *names])
 
