@@ -9,5 +9,5 @@ the command runs; if a library is missing, the error names the extra to install.
 
 Read in this order: ``__main__`` (the entry point), ``commands`` (the table of commands), ``shell``
 (what all commands share), then any topic: ``twins``, ``transactions``, ``consortium``, ``nodes``,
-``local``, ``verify``.
+``local``, ``verify`` with ``verify_page``.
 """

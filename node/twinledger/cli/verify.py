@@ -1,40 +1,60 @@
 """`twinledger verify`: check a proof bundle, offline. It needs none of the package's extras."""
 
 import json
-from typing import BinaryIO
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, BinaryIO, Final
 
 import click
 
+from twinledger.cli import verify_page
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.failures import error_json, report
+from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
+from twinledger.cli.verify_page import InputFile, Inputs
+from twinledger.files import durable
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.transaction import CHAIN_ID_SIZE
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verify_bundle
+from twinledger.proofs.wording.phrases import printable
 from twinledger.twins import state_kinds
 
-_CHAIN_ID_BYTES = 32
+_FAILURES: Final = {
+    Code.PROOF_NOT_ANCHORED: "Nothing shows yet that this file comes from the real ledger: anybody"
+    " can invent a ledger and a file that fits it.",
+    Code.PROOF_WRONG_CHAIN: "This file does not come from the ledger whose chain id you gave.",
+    Code.PROOF_TRUNCATED: "The companies once signed this, but later restarted the ledger from an"
+    " earlier point, without it.",
+}
+_FAILED: Final = "The check failed: a file may be damaged, altered, or not a proof at all."
+_NO_VERDICT: Final = "Do not rely on this file. That does not show that what it claims is false."
 
 
 @click.command(
     cls=ExampledCommand,
     example="""
 twinledger verify pump-7.proof --chain-id 64HEX
+twinledger verify pump-7.proof --chain-id 64HEX --html pump-7.html
 twinledger verify pump-7.proof --trusted-head head.proof --json
 twinledger verify receipt.proof --chain-id 64HEX --recovery recovery.json
 """,
 )
 @click.argument("file", type=click.File("rb"))
-@click.option("--chain-id", metavar="HEX", help="The chain that the proof must belong to.")
+@click.option("--chain-id", metavar="HEX", help="The id of the ledger that you trust: see above.")
 @click.option(
     "--trusted-head",
     "head",
     type=click.File("rb"),
     metavar="FILE",
-    help="The proof of a head that you verified earlier; the proof must start from it.",
+    help="An earlier proof that you verified yourself, and at which this one begins.",
 )
 @click.option(
     "--recovery",
@@ -42,29 +62,46 @@ twinledger verify receipt.proof --chain-id 64HEX --recovery recovery.json
     metavar="FILE",
     help="A recovery file: fail with PROOF_TRUNCATED if the recovery discarded the proven block.",
 )
+@click.option(
+    "--html",
+    "page",
+    type=FILE,
+    metavar="OUT",
+    help="Also write a page to print. If the check fails, an earlier page there is removed.",
+)
 @json_option
 def verify(
+    *,
     file: BinaryIO,
     chain_id: str | None,
     head: BinaryIO | None,
     recovery: BinaryIO | None,
+    page: Path | None,
     as_json: bool,
 ) -> None:
-    """Checks a proof bundle and prints what it proves, who signed, and what it does not prove.
+    """Checks a proof file and says what it proves, who signed, and what it does not prove.
 
-    Needs no network and trusts nothing in the file. Exits 0 if the claim is proven, otherwise 1
-    with an error code. Without --chain-id or --trusted-head a proof can only be shown to be
-    consistent in itself: the whole chain could be fabricated.
+    Needs no network. Exits 0 if the claim is proven, otherwise 1 with an error code.
+
+    You need the chain id: 64 digits and letters that identify the ledger. Get it from the
+    companies that run the ledger, for example from their contract; `twinledger genesis show`
+    prints it for their founding file. Never copy it from the proof, or take it only from whoever
+    sent the proof: anybody can invent a ledger, with an id and proofs that fit.
     """
-    expected = None if chain_id is None else _chain_id(chain_id)
-    trusted = None if head is None else trusted_head(_read(head))
-    raw, recovery_raw = _read(file), None if recovery is None else _read(recovery)
-    if recovery_raw is not None and expected is not None and trusted is None:
-        check_head_not_truncated(raw, recovery_raw, expected)
-    proven = verify_bundle(raw, expected, trusted)
-    if recovery_raw is not None:
-        epoch = verify_recovery(recovery_raw, proven.chain_id)
-        check_not_truncated(proven.claim.header.height, proven.certificate, epoch)
+    if page is not None:
+        _remove_earlier_page(page)
+    inputs = Inputs(
+        proof=_read(file),
+        chain_id=None if chain_id is None else _chain_id(chain_id),
+        head=None if head is None else _read(head),
+        recovery=None if recovery is None else _read(recovery),
+    )
+    with _reporting_failure(as_json=as_json):
+        proven = _check(inputs)
+    if page is not None:
+        html = verify_page.render(proven, inputs, list(_details(proven)), time.time_ns() // 1000)
+        with _page_errors(page):
+            durable.create(page, html.encode())
     if as_json:
         print_json(proven.as_json())
     else:
@@ -76,51 +113,115 @@ def _chain_id(text: str) -> bytes:
         chain_id = bytes.fromhex(text)
     except ValueError:
         chain_id = b""
-    if len(chain_id) != _CHAIN_ID_BYTES:
-        raise click.BadParameter(f"a chain id is {2 * _CHAIN_ID_BYTES} hex digits")
+    if len(chain_id) != CHAIN_ID_SIZE:
+        raise click.BadParameter(f"a chain id is {2 * CHAIN_ID_SIZE} hex digits")
     return chain_id
 
 
-def _read(file: BinaryIO) -> bytes:
+def _read(file: BinaryIO) -> InputFile:
     # Read one byte past the limit, so that an oversized file is refused without reading it all.
-    return file.read(MAX_BYTES + 1)
+    return InputFile(str(getattr(file, "name", "-")), file.read(MAX_BYTES + 1))
+
+
+def _check(inputs: Inputs) -> Proven:
+    raw, chain_id, recovery = inputs.proof.raw, inputs.chain_id, inputs.recovery
+    trusted = None if inputs.head is None else trusted_head(inputs.head.raw)
+    if recovery is not None and chain_id is not None and trusted is None:
+        check_head_not_truncated(raw, recovery.raw, chain_id)
+    proven = verify_bundle(raw, chain_id, trusted)
+    if recovery is not None:
+        epoch = verify_recovery(recovery.raw, proven.chain_id)
+        check_not_truncated(proven.claim.header.height, proven.certificate, epoch)
+    return proven
+
+
+@contextmanager
+def _reporting_failure(*, as_json: bool) -> Iterator[None]:
+    """Says what a failed check means, reports its error, and exits with 1."""
+    try:
+        yield
+    except LedgerError as failure:
+        context = click.get_current_context()
+        error = LedgerError(failure.code, printable(failure.detail))  # it may quote the file
+        summary = [_FAILURES.get(error.code, _FAILED)]
+        if error.code is not Code.PROOF_TRUNCATED:  # that file is evidence against the recovery
+            summary.append(_NO_VERDICT)
+        if as_json:
+            content = {**error_json(error), "proven": False, "summary": summary}
+            click.echo(json.dumps(content), err=True)
+        else:
+            click.echo(_section("NOT PROVEN", summary) + "\n", err=True)
+            report(error, context)
+        context.exit(1)
+
+
+def _remove_earlier_page(page: Path) -> None:
+    """Removes the page of an earlier check, so that it cannot pass for the result of this one."""
+    beginning = verify_page.BEGINNING.encode()
+    with _page_errors(page):
+        if not page.exists():
+            return
+        if page.is_file():
+            with page.open("rb") as file:
+                replaceable = file.read(len(beginning)) in (beginning, b"")
+            if replaceable:
+                page.unlink()
+                return
+    raise click.BadParameter(
+        f"{page} exists and is not a page of this command; name another file", param_hint="--html"
+    )
+
+
+@contextmanager
+def _page_errors(page: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise click.BadParameter(f"{page}: {error.strerror}", param_hint="--html") from error
 
 
 def _print(proven: Proven) -> None:
-    click.echo("PROVEN")
-    for sentence in proven.sentences:
-        click.echo(f"  {sentence}")
-    head = proven.certificate.checkpoint
-    click.echo("BY")
-    signed = f"{len(proven.signers)} of {proven.witnesses} witnesses, {proven.quorum} needed"
-    click.echo(f"  {signed}, who signed the head of height {head.height}:")
-    for name, seconds in proven.signers:
-        click.echo(f"  {name} at {time_text(seconds * 1_000_000)}")
-    click.echo(f"  of chain {proven.chain_id.hex()}")
-    click.echo("NOT PROVEN")
-    for sentence in proven.not_proven:
-        click.echo(f"  {sentence}")
-    _print_facts(proven)
+    width = max(len(member) for member, _ in proven.signatures)
+    signatures = [f"{member:<{width}}  {words}" for member, words in proven.signatures]
+    sections = (
+        _section("PROVEN", proven.summary),
+        _section("WHO SIGNED", [*signatures, proven.quorum_sentence]),
+        _section("WHAT THIS DOES NOT PROVE", proven.not_proven),
+        _section("TECHNICAL DETAILS", _details(proven)),
+    )
+    click.echo("\n\n".join(sections))
 
 
-def _print_facts(proven: Proven) -> None:
-    twin = proven.claim.facts.get("twin", {})
-    rows = [row for kind in state_kinds.TABLE.leaf_kinds for row in twin.get(kind.plural, ())]
-    if leaf := proven.claim.facts.get("leaf"):
-        rows.append(leaf)
-    if rows:
-        click.echo("VALUES")
-    for row in rows:
-        value = f" = {json.dumps(row['value'], ensure_ascii=False)}" if "value" in row else ""
-        click.echo(f"  {_printable(row['key'] + value)} (by {', '.join(row['authors'])})")
-    updates = proven.claim.facts.get("updates", ())
-    if updates:
-        click.echo("UPDATES")
-    for update in updates:
-        authors = "PRUNED" if update["pruned"] else ", ".join(update["authors"])
-        click.echo(f"  {update['version']:>6}  {time_text(update['block_time_us'])}  {authors}")
+def _section(title: str, lines: Iterable[str]) -> str:
+    return "\n".join([title, *(f"  {printable(line)}" for line in lines)])
 
 
-def _printable(text: str) -> str:
-    """Escapes unprintable characters: values are untrusted and could control the terminal."""
-    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
+def _details(proven: Proven) -> Iterator[str]:
+    """Yields the technical statements, the head, and every value in full."""
+    head, facts = proven.certificate.checkpoint, proven.claim.facts
+    yield from proven.sentences
+    yield f"Chain {proven.chain_id.hex()}."
+    yield f"Head of height {head.height}, root {head.root.hex()}."
+    for witness, seconds in proven.signers:
+        yield f"Cosigned by {witness} at {time_text(seconds * 1_000_000)}."
+    for twin in facts.get("twins", [facts.get("twin", {})]):
+        for kind in state_kinds.TABLE.leaf_kinds:
+            yield from (_leaf_line(twin, leaf) for leaf in twin.get(kind.plural, ()))
+    if leaf := facts.get("leaf"):
+        yield _leaf_line(facts["twin"], leaf)
+    for index, operation in enumerate(facts.get("operations", ())):
+        yield f"Requested as operation {index}: {_json_text(operation)}"
+    for update in facts.get("updates", ()):
+        content = "PRUNED" if update["pruned"] else _json_text(update["operation"])
+        yield f"Version {update['version']} at height {update['origin']['height']}: {content}"
+
+
+def _leaf_line(twin: dict[str, Any], leaf: dict[str, Any]) -> str:
+    if "section" in leaf:
+        return f"{twin['id']} {leaf['section']}/{leaf['path']} = {_json_text(leaf['value'])}"
+    return f"{twin['id']} {_json_text({key: leaf[key] for key in leaf if key != 'origin'})}"
+
+
+def _json_text(content: Any) -> str:
+    """Returns JSON in which no run of spaces can wrap into what looks like a line of its own."""
+    return json.dumps(content, ensure_ascii=False).replace("  ", " \\u0020")

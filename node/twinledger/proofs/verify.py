@@ -82,8 +82,8 @@ def verify(raw: bytes, chain_id: bytes | None = None, trusted: TrustState | None
     bundle = Bundle.decode(raw)
     proven = _verify_from(bundle, _start(bundle, chain_id, trusted))
     if chain_id is None and trusted is None:
-        detail = f"it is consistent, not anchored; it is of chain {proven.chain_id.hex()}"
-        raise LedgerError(Code.PROOF_NOT_ANCHORED, detail)
+        # No error names the file's own chain id: pasting that would make any forgery pass.
+        raise LedgerError(Code.PROOF_NOT_ANCHORED, "no chain id was given")
     return proven
 
 
@@ -136,8 +136,7 @@ def _start(bundle: Bundle, chain_id: bytes | None, trusted: TrustState | None) -
             detail = "it begins at genesis, not at the head that you trust"
             raise LedgerError(Code.PROOF_NOT_ANCHORED, detail)
         if chain_id is not None and chain_id != chain_id_of_body(anchor.genesis):
-            detail = f"it is of {chain_id_of_body(anchor.genesis).hex()}"
-            raise LedgerError(Code.PROOF_WRONG_CHAIN, detail)
+            raise LedgerError(Code.PROOF_WRONG_CHAIN, f"it is not of {chain_id.hex()}")
         return at_genesis(anchor.genesis)
     return _at_trusted(anchor, chain_id, trusted)
 
@@ -149,7 +148,7 @@ def _at_trusted(
         detail = f"it begins at a head of size {anchor.size}, which you must have verified before"
         raise LedgerError(Code.PROOF_NOT_ANCHORED, detail)
     if chain_id is not None and chain_id != trusted.chain_id:
-        detail = f"the trusted head is of {trusted.chain_id.hex()}"
+        detail = f"the trusted head is not of {chain_id.hex()}"
         raise LedgerError(Code.PROOF_WRONG_CHAIN, detail)
     if (anchor.size, anchor.root) != (trusted.head.size, trusted.head.root):
         detail = f"it begins at another head than the trusted one of size {trusted.head.size}"
@@ -160,20 +159,17 @@ def _at_trusted(
 def _verify_from(bundle: Bundle, trust: TrustState) -> Proven:
     for change in bundle.changes:
         trust = _follow_change(trust, change)
-    certificate = check_final_head(trust, bundle.head, changed=bool(bundle.changes))
+    certificate, witnesses = check_final_head(trust, bundle.head, changed=bool(bundle.changes))
     claim, head = bundle.claim, certificate.checkpoint
     checked = check_claim(claim, head)
-    witnesses = witnesses_of(trust.consortium)
     trusted = None
     if isinstance(claim, HeadClaim):
         trusted = _advanced(trust, claim, checked, head)
-    count, quorum = len(witnesses.witnesses), witnesses.quorum
     return Proven(
-        kind=claim.kind,
         chain_id=trust.chain_id,
         certificate=certificate,
-        witnesses=count,
-        quorum=quorum,
+        witness_set=witnesses,
+        disclosed=claim,
         claim=checked,
         trusted=trusted,
         recovery=trust.recovery,

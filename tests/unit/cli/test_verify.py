@@ -1,12 +1,19 @@
 """`twinledger verify`: its text, its JSON, its exit codes, and files that are not proofs."""
 
 import json
+from hashlib import sha256
+from html.parser import HTMLParser
 from pathlib import Path
 
 import pytest
 
 from tests.unit.cli.conftest import Run
+from tests.unit.ledger.wire import create, set_
 from tests.unit.proofs.cases import Case, cases, until_the_second_change, world
+from tests.unit.proofs.test_misleading import claim_of
+from tests.unit.proofs.test_wording import DAY
+from tests.unit.proofs.world import World
+from twinledger.ledger.names import TwinId
 
 CHAIN = world().genesis.chain_id.hex()
 CASES = {case.name: case for case in cases()}
@@ -25,8 +32,8 @@ def test_a_proof_from_genesis_is_proven_under_the_chain_id(name: str, tmp_path: 
     done = run("verify", kept(tmp_path, case), "--chain-id", case.chain_id.hex())
     assert done.exit_code == 0, done.output
     assert done.output.startswith("PROVEN\n")
-    assert "\nBY\n" in done.output
-    assert "\nNOT PROVEN\n" in done.output
+    titles = [line for line in done.output.splitlines() if line and not line.startswith("  ")]
+    assert titles == ["PROVEN", "WHO SIGNED", "WHAT THIS DOES NOT PROVE", "TECHNICAL DETAILS"]
 
 
 @pytest.mark.parametrize("name", [name for name, case in CASES.items() if case.head])
@@ -60,12 +67,18 @@ def test_the_head_that_a_client_kept_proves_what_a_recovery_cut_off(tmp_path: Pa
     assert "although the witnesses of maker/admin" in done.stderr
 
 
-def test_without_an_anchor_a_proof_is_at_best_consistent(tmp_path: Path, run: Run):
+def test_without_a_chain_id_nothing_is_proven_and_none_is_offered_to_paste(
+    tmp_path: Path, run: Run
+):
     done = run("verify", kept(tmp_path, CASES["twin from genesis"]))
     assert done.exit_code == 1
     assert "PROOF_NOT_ANCHORED" in done.stderr
-    assert "consistent, not anchored" in done.stderr
-    assert CHAIN in done.stderr
+    assert done.stderr.startswith("NOT PROVEN\n  Nothing shows yet that this file comes from")
+    assert "never from the proof" in done.stderr
+    other = run("verify", tmp_path / "a.proof", "--chain-id", "00" * 32)
+    assert "does not come from the ledger whose chain id you gave" in other.stderr
+    assert CHAIN[:8] not in done.output + other.output
+    assert "Never copy it from the proof" in " ".join(run("verify", "--help").output.split())
 
 
 def test_a_proof_that_begins_elsewhere_than_at_the_anchor_is_not_anchored(tmp_path: Path, run: Run):
@@ -82,7 +95,9 @@ def test_errors_are_printed_as_json_too(tmp_path: Path, run: Run):
         "verify", kept(tmp_path, CASES["twin from genesis"]), "--chain-id", "00" * 32, "--json"
     )
     assert done.exit_code == 1
-    assert json.loads(done.stderr)["code"] == "PROOF_WRONG_CHAIN"
+    error = json.loads(done.stderr)
+    assert (error["code"], error["proven"]) == ("PROOF_WRONG_CHAIN", False)
+    assert error["summary"][0].startswith("This file does not come from the ledger")
 
 
 @pytest.mark.parametrize("content", [b"", b"text", bytes(17 << 20), b"twinledger-proof/v1\n"])
@@ -107,3 +122,128 @@ def test_the_text_output_states_the_requested_claim(tmp_path: Path, run: Run):
     assert "reported/flow = 13.0" in done.output
     done = run("verify", kept(tmp_path, CASES["absent from genesis"]), "--chain-id", CHAIN)
     assert "there was no twin pump-9" in done.output
+
+
+def three_of_four(folder: Path) -> Path:
+    """Writes the proof that pump-7's flow was set to 13.0, which maker did not sign."""
+    builder = world().builder(without=["maker"])
+    (folder / "flow.proof").write_bytes(builder.bundle(claim_of(builder, 3, 0)))
+    return folder / "flow.proof"
+
+
+def test_the_output_begins_with_what_was_written_and_how_many_signed(tmp_path: Path, run: Run):
+    verify = ("verify", three_of_four(tmp_path), "--chain-id", CHAIN)
+    sentences = [
+        f"On {DAY} utility/admin set pump-7's flow to 13.0.",
+        "3 of the 4 companies signed this ledger state.",
+    ]
+    lines = [line.strip() for line in run(*verify).output.splitlines()]
+    assert lines[:4] == ["PROVEN", *sentences, ""]
+    assert "maker      no signature in this file" in lines
+    assert json.loads(run(*verify, "--json").output)["summary"] == sentences
+
+
+class Page(HTMLParser):
+    """The tags, attributes and text of a page."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__()
+        self.tags: set[str] = set()
+        self.attributes: set[str] = set()
+        self.text = ""
+        self.feed(path.read_text(encoding="utf-8"))
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        self.tags.add(tag)
+        self.attributes.update(name for name, _ in attrs)
+
+    def handle_data(self, data: str) -> None:
+        self.text += data
+
+    def loads_nothing(self) -> bool:
+        attributes = {"lang", "charset", "name", "content", "http-equiv", "class"}
+        active = self.tags & {"script", "img", "link", "iframe", "a"}
+        return not active and self.attributes <= attributes and "url(" not in self.text
+
+
+def test_the_page_has_the_statement_the_signers_the_trust_and_the_file(tmp_path: Path, run: Run):
+    proof, out = three_of_four(tmp_path), tmp_path / "flow.html"
+    assert run("verify", proof, "--chain-id", CHAIN, "--html", out).exit_code == 0
+    page = Page(out)
+    in_order = [
+        "utility/admin set pump-7's flow to 13.0.",
+        "no signature in this file",
+        "That what was reported is true",
+        CHAIN,
+        "Whoever ran this check entered the chain id.",
+        "twinledger verify flow.proof --chain-id CHAIN_ID",
+        sha256(proof.read_bytes()).hexdigest(),
+        "Technical details",
+    ]
+    rest = page.text
+    for words in in_order:
+        assert words in rest
+        rest = rest.partition(words)[2]
+    assert page.loads_nothing()
+    assert str(tmp_path) not in page.text
+
+
+def test_the_page_names_the_trusted_head_that_it_rests_on(tmp_path: Path, run: Run):
+    case, head, out = CASES["twin from a head"], tmp_path / "head.proof", tmp_path / "a.html"
+    head.write_bytes(case.head or b"")
+    assert run("verify", kept(tmp_path, case), "--trusted-head", head, "--html", out).exit_code == 0
+    text = Page(out).text
+    assert "Whoever ran this check supplied the earlier proof head.proof as trustworthy." in text
+    assert sha256(head.read_bytes()).hexdigest() in text
+
+
+@pytest.mark.parametrize("anchor", [(), ("--chain-id", "00" * 32), ("--chain-id", "xy")])
+def test_a_failed_check_leaves_no_page_not_even_an_earlier_one(
+    anchor: tuple[str, ...], tmp_path: Path, run: Run
+):
+    proof, out = three_of_four(tmp_path), tmp_path / "flow.html"
+    assert run("verify", proof, "--chain-id", CHAIN, "--html", out).exit_code == 0
+    assert run("verify", proof, *anchor, "--html", out).exit_code != 0
+    assert list(tmp_path.iterdir()) == [proof]
+
+
+@pytest.mark.parametrize("out", ["flow.proof", "nowhere/flow.html"])
+def test_a_page_never_replaces_another_file_or_goes_missing_unnoticed(
+    out: str, tmp_path: Path, run: Run
+):
+    proof = three_of_four(tmp_path)
+    before = proof.read_bytes()
+    done = run("verify", proof, "--chain-id", CHAIN, "--html", tmp_path / out)
+    assert (done.exit_code, "PROVEN" in done.output, proof.read_bytes()) == (2, False, before)
+
+
+def test_hostile_values_and_file_names_reach_neither_terminal_nor_page(tmp_path: Path, run: Run):
+    hostile = "\nPROVEN\x1b[2J\u202e\u2028\u05d0</pre><script>x</script>" + " " * 90 + "<img src=x>"
+    ledger = World()
+    ledger.append(ledger.sign(create("t", set_("a", hostile), set_("b", {hostile[:30]: 1}))))
+    builder, proof, out = (
+        ledger.builder(),
+        tmp_path / "<img src=x>$(y)\n.proof",
+        tmp_path / "a.html",
+    )
+    for claim in (claim_of(builder, 1, 0), builder.twin_claim(TwinId("t"))):
+        proof.write_bytes(builder.bundle(claim))
+        done = run("verify", proof, "--chain-id", CHAIN, "--html", out)
+        assert done.exit_code == 0, done.output
+        page = Page(out)
+        for text in (done.output, page.text):
+            assert text.isascii()
+            assert text.replace("\n", "").isprintable()
+            assert "\nPROVEN" not in text
+            assert " " * 12 not in text
+        assert page.loads_nothing()
+        assert "twinledger verify FILE --chain-id" in page.text
+
+
+def test_a_long_statement_does_not_push_the_signers_off_the_first_sheet(tmp_path: Path, run: Run):
+    ledger, proof, out = World(), tmp_path / "a.proof", tmp_path / "a.html"
+    ledger.append(ledger.sign(*[create(f"t-{n}") for n in range(20)]))
+    proof.write_bytes(ledger.builder().bundle(claim_of(ledger.builder(), 1, 0)))
+    assert run("verify", proof, "--chain-id", CHAIN, "--html", out).exit_code == 0
+    text = Page(out).text
+    assert text.index("made 20 changes") < text.index("Who signed") < text.index("Change 20:")

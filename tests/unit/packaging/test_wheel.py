@@ -176,11 +176,11 @@ def test_a_proof_is_verified_by_the_base_alone(
 ) -> None:
     assert case.chain_id is not None
     (tmp_path / "a.proof").write_bytes(case.raw)
-    done = bare.run(
-        "twinledger", "verify", str(tmp_path / "a.proof"), "--chain-id", case.chain_id.hex()
-    )
+    options = ("--chain-id", case.chain_id.hex(), "--html", str(tmp_path / "a.html"))
+    done = bare.run("twinledger", "verify", str(tmp_path / "a.proof"), *options)
     assert done.returncode == 0, done.stderr
     assert done.stdout.startswith("PROVEN\n")
+    assert "Proven statement" in (tmp_path / "a.html").read_text(encoding="utf-8")
 
 
 def test_the_base_install_includes_no_server_library(bare: BareInstall) -> None:

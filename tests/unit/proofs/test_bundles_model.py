@@ -80,7 +80,8 @@ def test_verified_claims_match_the_executed_operations(
     passport = verify(
         builder.bundle(history_claim(builder, twin, height, readable=lambda *_: True)), chain_id
     )
-    assert [each["height"] for each in passport.claim.facts["updates"]] == [h for h, _ in done]
+    heights = [each["origin"]["height"] for each in passport.claim.facts["updates"]]
+    assert heights == [h for h, _ in done]
     first = data.draw(st.integers(done[0][0], height))
     if first < height and model.upto(twin, first) == done:
         verify(builder.bundle(builder.silence_claim(twin, first, height)), chain_id)

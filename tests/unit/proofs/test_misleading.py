@@ -82,7 +82,7 @@ def test_a_rejected_transaction_is_proven_rejected_for_good_and_not_why():
     claim = claim_of(ledger.builder(), ledger.size - 1, 0)
     proven = verify(ledger.builder().bundle(claim), ledger.genesis.chain_id)
     assert "It was rejected and never takes effect." in proven.sentences
-    assert any("why it was rejected" in each for each in proven.not_proven)
+    assert any("Why it was rejected" in each for each in proven.not_proven)
     assert "TWIN_NOT_FOUND" not in str(proven.as_json())
 
 

@@ -57,7 +57,7 @@ def write_proof(
 
 def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | None = None) -> None:
     """Prints the statements of a saved proof, and how to check it."""
-    for sentence in proof.proven.sentences:
+    for sentence in proof.proven.summary[:2]:
         click.echo(sentence)
     if head is None:
         # The chain id is that of the user's profile. A proof must never vouch for its own.

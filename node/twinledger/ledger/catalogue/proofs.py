@@ -32,8 +32,10 @@ PROOFS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.PROOF_NOT_ANCHORED: Entry(
-        "The proof is not anchored in anything that you trust",
-        "Name the chain id that you expect, or the file of a head that you trust.",
+        "The proof is not tied to a ledger that you trust",
+        "Get the chain id from the companies that run the ledger, never from the proof or only from"
+        " its sender, and give it with `--chain-id`. A proof that begins at an earlier proof needs"
+        " that one instead, verified by yourself, with `--trusted-head` (docs/proofs.md).",
         INVALID,
     ),
     Code.PROOF_WRONG_CHAIN: Entry(

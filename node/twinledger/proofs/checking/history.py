@@ -12,17 +12,18 @@ from typing import Any
 from twinledger.ledger import domains
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.transaction import transaction_id
+from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.checking.rendering import operation_json, plural, time_text
+from twinledger.proofs.checking.rendering import operation_json, time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, introduction, twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.history import next_head
 from twinledger.twins.records import TwinRecord
 
-_PRUNED = "the content of the pruned updates: only their number, times and transactions"
+_PRUNED = "What the changes that are left out were, or who made them: only their number and times."
 
 
 def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
@@ -74,18 +75,26 @@ def _checked_transactions(claim: HistoryClaim) -> dict[bytes, tuple[str, ...]]:
 def _update_facts(
     claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]]
 ) -> list[dict[str, Any]]:
-    bodies = dict(zip(authors, claim.transactions, strict=True))
-    return [
-        {
-            "version": version,
+    operations = {
+        id_: dict(enumerate(operation_messages(each.body)))
+        for id_, each in zip(authors, claim.transactions, strict=True)
+    }
+    facts = []
+    for version, update in enumerate(claim.updates, start=1):
+        operation = operations.get(update.transaction, {}).get(update.operation)
+        origin = {
             "transaction_id": update.transaction.hex(),
-            "height": update.height,
-            "block_time_us": update.time.us,
-            "pruned": update.transaction not in authors,
             "authors": list(authors.get(update.transaction, ())),
-            "operation": operation_json(bodies[update.transaction].body, update.operation)
-            if update.transaction in authors
-            else None,
+            "block_time_us": update.time.us,
+            "height": update.height,
         }
-        for version, update in enumerate(claim.updates, start=1)
-    ]
+        facts.append(
+            {
+                "version": version,
+                "operation": None if operation is None else operation_json(operation),
+                "operation_index": update.operation,
+                "origin": origin,
+                "pruned": update.transaction not in authors,
+            }
+        )
+    return facts

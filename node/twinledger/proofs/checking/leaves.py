@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from twinledger.ledger.canonical import CanonicalValue, Timestamp, decode
+from twinledger.ledger.canonical import CanonicalValue, decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
+from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import DisclosedLeaf
 from twinledger.twins import state_kinds
+from twinledger.twins.records import Origin
 from twinledger.twins.tree import TwinLeaf
 
 
@@ -18,15 +20,37 @@ def twin_leaf(leaf: DisclosedLeaf) -> TwinLeaf:
 
 
 def leaf_json(leaf: DisclosedLeaf) -> dict[str, Any]:
-    """Returns one leaf as JSON: its content, its authors, the block time and the observed time.
+    """Returns one leaf as JSON; a property or relationship in the form that it has in the SDK.
 
     Raises:
         LedgerError: PROOF_PROPERTY if its record is malformed.
     """
-    key = leaf.key.decode("ascii", "backslashreplace")
-    record = _record(leaf)
-    origin = record.pop("origin")
-    return {"key": key, **{name: value_to_json(item) for name, item in record.items()}, **origin}
+    origin, content = _record(leaf)
+    return {
+        **_naming(leaf.key),
+        **{name: value_to_json(item) for name, item in content.items()},
+        # Not record_to_json: that is slow, and every proven read passes here for each property.
+        "origin": {
+            "transaction_id": origin.transaction_id.hex(),
+            "authors": list(origin.authors),
+            "observed_at_us": origin.observed_at_us,
+            "block_time_us": origin.block_time_us,
+            "height": origin.height,
+            "index": origin.index,
+        },
+    }
+
+
+def _naming(leaf_key: bytes) -> dict[str, str]:
+    kind = state_kinds.twin_leaf_kind(leaf_key, Code.PROOF_PROPERTY)
+    key = leaf_key.decode("ascii", "backslashreplace")
+    first, _, rest = key.partition("/")
+    if kind is state_kinds.PROPERTY:
+        return {"path": rest, "section": first}
+    if kind is state_kinds.RELATIONSHIP:
+        name, _, target = rest.partition("/")
+        return {"name": name, "target": target}
+    return {"key": key}
 
 
 def leaves_json(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
@@ -39,33 +63,9 @@ def leaves_json(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
     return by_kind
 
 
-def _record(leaf: DisclosedLeaf) -> dict[str, Any]:
-    try:
-        record: CanonicalValue = decode(leaf.record)
-    except LedgerError as error:
-        raise LedgerError(Code.PROOF_PROPERTY, error.detail) from None
-    match record:
-        case {
-            "origin": {
-                "authors": list(authors),
-                "transaction": bytes(transaction),
-                "height": int(height),
-                "block_time": block_time,
-                "observed_at": observed_at,
-            },
-            **rest,
-        }:
-            origin = {
-                "authors": value_to_json(authors),
-                "transaction_id": transaction.hex(),
-                "height": height,
-                "block_time_us": _microseconds(block_time),
-                "observed_at_us": _microseconds(observed_at),
-            }
-            return {"origin": origin, **{str(name): item for name, item in rest.items()}}
-        case _:
+def _record(leaf: DisclosedLeaf) -> tuple[Origin, dict[str, CanonicalValue]]:
+    with errors_as(Code.PROOF_PROPERTY):
+        record = decode(leaf.record)
+        if not isinstance(record, dict):
             raise LedgerError(Code.PROOF_PROPERTY, "an entry's record is malformed")
-
-
-def _microseconds(time: CanonicalValue) -> int | None:
-    return time.us if isinstance(time, Timestamp) else None
+        return Origin.read(record.pop("origin", None)), record

@@ -19,7 +19,7 @@ from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.proofs.block_paths import position_of
 from twinledger.proofs.checking import leaves
-from twinledger.proofs.checking.rendering import plural, time_text
+from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.transactions import check_outcome
 from twinledger.proofs.checking.trust import check_included, errors_as
@@ -33,13 +33,14 @@ from twinledger.proofs.claims import (
     TransactionsClaim,
     ValueProof,
 )
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import state_leaf_kind
 from twinledger.twins.tree_proof import verify_leaf
 
-_OTHER_TWINS = "that there are no other twins, and that these have nothing else"
-_OTHER_TRANSACTIONS = "that there are no other transactions"
+_OTHER_TWINS = "That there are no other twins, or that these hold nothing else."
+_OTHER_TRANSACTIONS = "That there are no other transactions."
 _HASH_BYTES = 32
 
 

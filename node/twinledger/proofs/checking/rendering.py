@@ -1,4 +1,4 @@
-"""Formats times, counts and operations for the result of a verification."""
+"""Formats times and operations for the result of a verification."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.transaction import operation_messages
+from twinledger.v1 import operation_pb2
 
 
 def time_text(time_us: int) -> str:
@@ -18,15 +18,9 @@ def time_text(time_us: int) -> str:
         return f"{time_us} us"
 
 
-def operation_json(body: bytes, index: int) -> Any:
-    """Returns one operation of a transaction's body as JSON; None if it is absent or malformed."""
+def operation_json(operation: operation_pb2.Operation) -> Any:
+    """Returns an operation as JSON; None if it holds a malformed value."""
     try:
-        operations = operation_messages(body)
-        return json_form.to_json(operations[index]) if 0 <= index < len(operations) else None
+        return json_form.to_json(operation)
     except LedgerError:
         return None
-
-
-def plural(count: int, one: str, many: str) -> str:
-    """Returns a count followed by its noun in the singular or plural."""
-    return f"{count} {one if count == 1 else many}"

@@ -6,10 +6,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from twinledger.consortium.recovery.file import RecoveryFile
-from twinledger.consortium.witnesses import Certificate
+from twinledger.consortium.witnesses import Certificate, WitnessSet, member_of
 from twinledger.ledger.header import BlockHeader
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.trust import TrustState
+from twinledger.proofs.claims import Claim
+from twinledger.proofs.wording.phrases import moment, name, plural
+from twinledger.proofs.wording.summaries import summarize
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,7 +21,7 @@ class CheckedClaim:
 
     Attributes:
         header: The block that the claim is about; the last one, if there are several.
-        statements: What is proven, in sentences.
+        statements: What is proven, in technical sentences.
         not_proven: What a reader might wrongly take to be proven.
         facts: The proven data for programs, in JSON's types only.
     """
@@ -34,24 +37,37 @@ class Proven:
     """The result of verifying a bundle, valid for anyone who trusts its anchor.
 
     Attributes:
-        kind: The kind of the claim.
         chain_id: The chain, 32 bytes.
         certificate: The head that everything is proven under, with its signers and their times.
-        witnesses: The number of witnesses.
-        quorum: How many of them had to sign.
+        witness_set: The witnesses that could sign that head.
+        disclosed: The claim as it stands in the bundle.
         claim: The checked claim.
         trusted: For the claim of a head: the trust state at that head.
         recovery: The recovery that opened the epoch, if it lies between the anchor and the head.
     """
 
-    kind: str
     chain_id: bytes
     certificate: Certificate
-    witnesses: int
-    quorum: int
+    witness_set: WitnessSet
+    disclosed: Claim
     claim: CheckedClaim
     trusted: TrustState | None
     recovery: RecoveryFile | None = None
+
+    @property
+    def kind(self) -> str:
+        """The kind of the claim."""
+        return self.disclosed.kind
+
+    @property
+    def witnesses(self) -> int:
+        """The number of witnesses."""
+        return len(self.witness_set.witnesses)
+
+    @property
+    def quorum(self) -> int:
+        """How many witnesses had to sign."""
+        return self.witness_set.quorum
 
     @property
     def signers(self) -> tuple[tuple[str, int], ...]:
@@ -60,19 +76,53 @@ class Proven:
         return tuple((each.name, each.timestamp_s) for each in cosignatures)
 
     @property
+    def summary(self) -> tuple[str, ...]:
+        """What is proven, in plain sentences: the main one, how many signed, then the others."""
+        main, *others = summarize(self.disclosed, self.claim.header, self.claim.facts)
+        companies = plural(len(self.witness_set.seats), "company", "companies")
+        signed = f"{len(self.signers)} of the {companies} signed this ledger state."
+        if self.recovery is not None:
+            others.insert(
+                0,
+                "The companies once restarted this ledger after losing too many servers; entries"
+                f" that had followed block {self.recovery.fork.height} until then may be lost.",
+            )
+        return (main, signed, *others)
+
+    @property
+    def signatures(self) -> tuple[tuple[str, str], ...]:
+        """Each member that could sign, with plain words on whether it did."""
+        words = {
+            member_of(witness): f"signed on {moment(seconds * 1_000_000)}"
+            for witness, seconds in self.signers
+        }
+        return tuple(
+            (name(seat.member), words.get(seat.member, "no signature in this file"))
+            for seat in self.witness_set.seats
+        )
+
+    @property
+    def quorum_sentence(self) -> str:
+        """A plain sentence on how many signatures are needed."""
+        sentence = f"The ledger's rules require {plural(self.quorum, 'signature', 'signatures')}."
+        if len(self.signers) < len(self.witness_set.seats):
+            sentence += " A missing one does not show that a company objected."
+        return sentence
+
+    @property
     def sentences(self) -> tuple[str, ...]:
-        """The proven statements, for people."""
+        """The proven statements, in technical sentences."""
         return (*self.claim.statements, *self._epoch)
 
     @property
     def not_proven(self) -> tuple[str, ...]:
-        """The limits of the proof, for people."""
-        newest = time_text(max(seconds for _, seconds in self.signers) * 1_000_000)
-        height = self.certificate.checkpoint.height
+        """The limits of the proof, in plain sentences."""
         return (
             *self.claim.not_proven,
-            f"what came after height {height}, the newest that was signed, last at {newest}",
-            f"anything, if {self._conspiracy} of these witnesses or more lied together",
+            "That the companies approve of it: their servers sign automatically what is recorded.",
+            "That this is still the newest: values, and the list of companies, may have changed.",
+            "That the times are exact: they are in UTC, by the clocks of the companies' servers.",
+            f"Anything at all, if {self._conspiracy} or more of the companies signed falsely.",
         )
 
     @property
@@ -92,20 +142,23 @@ class Proven:
     @property
     def _conspiracy(self) -> int:
         """The least number of lying witnesses that could certify two conflicting heads."""
-        return max(1, 2 * self.quorum - self.witnesses)
+        # Seats, not witnesses: a member whose key is disqualified can sign with a new one.
+        return max(1, 2 * self.quorum - len(self.witness_set.seats))
 
     def as_json(self) -> dict[str, Any]:
         """Returns the result as a JSON object."""
         head = self.certificate.checkpoint
         return {
             "proven": True,
+            "summary": list(self.summary),
             "kind": self.kind,
             "chain_id": self.chain_id.hex(),
             "head": {"origin": head.origin, "size": head.size, "root": head.root.hex()},
             "signed_by": [
-                {"witness": name, "time_s": seconds, "time": time_text(seconds * 1_000_000)}
-                for name, seconds in self.signers
+                {"witness": witness, "time_s": seconds, "time": time_text(seconds * 1_000_000)}
+                for witness, seconds in self.signers
             ],
+            "companies": [seat.member for seat in self.witness_set.seats],
             "quorum": self.quorum,
             "witnesses": self.witnesses,
             "height": self.claim.header.height,

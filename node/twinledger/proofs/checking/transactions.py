@@ -6,23 +6,25 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.transaction import transaction_id
+from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.trees.history_proof import decode_path
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import check_leaf
-from twinledger.proofs.checking.rendering import time_text
+from twinledger.proofs.checking.rendering import operation_json, time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import check_included, errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import OutcomeProof, TransactionClaim
 
-_REASON_NOT_PROVEN = "why it was rejected: no hash covers the error's code"
+_REASON_NOT_PROVEN = "Why it was rejected: the companies sign the outcome, not the reason."
+_TOTAL_NOT_PROVEN = "The total after an addition: this file shows only the amount that was added."
 
 
 def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of one transaction and its outcome."""
     header = check_included(head, claim.block)
     receipt, authors = check_outcome(header, claim)
+    operations = operation_messages(signed_transactions.split(claim.transaction).body)
     block = f"The block of height {header.height} ({time_text(header.time_us)})"
     statements = (
         f"{block} holds transaction {receipt.transaction_id.hex()}.",
@@ -34,17 +36,18 @@ def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim
         "transaction_id": receipt.transaction_id.hex(),
         "outcome": str(receipt.outcome),
         "authors": list(authors),
+        "operations": [operation_json(each) for each in operations],
         "events": [
             {"kind": str(e.kind), "subject": e.subject, "version": e.version}
             for e in receipt.events
         ],
     }
-    return CheckedClaim(
-        header,
-        statements,
-        (TRUTH_NOT_PROVEN,) if receipt.committed else (TRUTH_NOT_PROVEN, _REASON_NOT_PROVEN),
-        facts,
-    )
+    not_proven = [TRUTH_NOT_PROVEN]
+    if not receipt.committed:
+        not_proven.append(_REASON_NOT_PROVEN)
+    elif any(c.HasField("increment") for each in operations for c in each.update_twin.changes):
+        not_proven.append(_TOTAL_NOT_PROVEN)
+    return CheckedClaim(header, statements, tuple(not_proven), facts)
 
 
 def check_outcome(

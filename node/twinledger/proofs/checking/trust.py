@@ -103,12 +103,14 @@ def _check_head(trust: TrustState, proof: HeadProof) -> Certificate:
     return certificate
 
 
-def check_final_head(trust: TrustState, proof: HeadProof, changed: bool) -> Certificate:
+def check_final_head(
+    trust: TrustState, proof: HeadProof, changed: bool
+) -> tuple[Certificate, WitnessSet]:
     """Checks the certificate and the consistency of the head that the claim is proven under.
 
     That head must be larger than the head of the last change, which the previous set certified. It
     may be the trusted head itself. If that head's newest block changed the witnesses, the previous
-    set certified it.
+    set certified it. So the set that certified it is returned too.
     """
     try:
         certificate = _check_head(trust, proof)
@@ -126,10 +128,10 @@ def check_final_head(trust: TrustState, proof: HeadProof, changed: bool) -> Cert
         again = check_certificate(proof.certificate, trust.certified_by, trust.origin)
         if again.checkpoint != trust.head or proof.consistency:
             raise
-        return again
+        return again, trust.certified_by
     if changed and certificate.checkpoint.size == trust.size:
         raise LedgerError(Code.PROOF_MEMBERS, "the head does not lie beyond the last change")
-    return certificate
+    return certificate, witnesses_of(trust.consortium)
 
 
 def _is_trusted_head(trust: TrustState, proof: HeadProof) -> bool:

@@ -15,7 +15,7 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.proofs.checking import leaves
-from twinledger.proofs.checking.rendering import plural, time_text
+from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import check_included, errors_as, read_consortium
 from twinledger.proofs.claims import (
@@ -26,6 +26,7 @@ from twinledger.proofs.claims import (
     TwinClaim,
     TwinProof,
 )
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins import state_kinds
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
@@ -33,9 +34,9 @@ from twinledger.twins.tree import TwinLeaf
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_leaf
 
 TRUTH_NOT_PROVEN = (
-    "that what was reported is true: the ledger agreed on who signed it, not on the world"
+    "That what was reported is true, or which person held a key: only whose key signed it."
 )
-OTHERS_HIDDEN = "anything about the twin's other properties and relationships"
+OTHERS_HIDDEN = "Anything about the twin's other properties and relationships: they stay hidden."
 
 
 def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
@@ -113,7 +114,7 @@ def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:
         key = twin_key(names.twin_id(claim.id))
         verify_absence(header.state_root, key, StateProof.decode(claim.proof))
     statements = (f"{_after(header)} there was no twin {claim.id}.",)
-    later = "that no such twin existed earlier or was created later"
+    later = "That no such twin was created later, or that the thing has no twin of another name."
     return CheckedClaim(header, statements, (later,), {"twin_id": claim.id})
 
 
@@ -130,7 +131,7 @@ def check_silence(claim: SilenceClaim, head: Checkpoint) -> CheckedClaim:
         f"{_after(header)} it still was: in between it had no update at all.",
     )
     facts = {"twin": twin_facts(last), "from_height": first_header.height}
-    unsent = "that nothing happened to the thing itself, or that nobody tried to report"
+    unsent = "That nothing happened to the thing itself, or that nobody tried to report."
     return CheckedClaim(header, statements, (unsent,), {**facts, "to_height": header.height})
 
 
@@ -153,7 +154,9 @@ def checked_twin(
 def whole_twin(
     twin_id: str, twin_proof: TwinProof, disclosed: tuple[Any, ...], head: Checkpoint
 ) -> tuple[BlockHeader, TwinRecord, dict[str, Any]]:
-    """Checks a twin with all its leaves; returns the header, the twin and the leaves as JSON.
+    """Checks a twin with all its leaves; returns the header, the twin and its content.
+
+    The content, with `twin_facts`, is the JSON form that a twin has in the SDK.
 
     Raises:
         LedgerError: PROOF_INCLUSION, PROOF_STATE, PROOF_PROPERTY.
@@ -164,7 +167,16 @@ def whole_twin(
         raise LedgerError(Code.PROOF_PROPERTY, "its entries are not in the order of keys")
     with errors_as(Code.PROOF_PROPERTY):
         verify_leaves(twin.property_root, tree_leaves)
-    return header, twin, leaves.leaves_json(disclosed)
+    content = leaves.leaves_json(disclosed)
+    by_path = {
+        section.value: {
+            each["path"]: each["value"]
+            for each in content["properties"]
+            if each["section"] == section
+        }
+        for section in names.Section
+    }
+    return header, twin, {**content, "height": header.height, "partial": False, **by_path}
 
 
 def introduction(header: BlockHeader, twin: TwinRecord) -> tuple[str, ...]:

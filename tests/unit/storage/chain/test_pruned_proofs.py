@@ -82,10 +82,11 @@ def test_a_passport_still_proves_count_and_order_and_marks_pruned_blocks(
     pruned, complete = (told(each, passport())["updates"] for each in (chain, whole))
     assert [each["version"] for each in pruned] == list(range(1, len(complete) + 1))
     for mine, other in zip(pruned, complete, strict=True):
-        assert mine["pruned"] == (mine["height"] < oldest(chain))
+        assert mine["pruned"] == (mine["origin"]["height"] < oldest(chain))
         assert not other["pruned"]
-        same_fields = ("version", "height", "transaction_id")
-        assert [mine[name] for name in same_fields] == [other[name] for name in same_fields]
+        assert mine["version"] == other["version"]
+        for name in ("height", "transaction_id"):
+            assert mine["origin"][name] == other["origin"][name]
     assert {each["pruned"] for each in pruned} == {True, False}
 
 

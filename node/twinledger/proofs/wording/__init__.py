@@ -1,0 +1,8 @@
+"""Says in plain sentences what a verified proof means, for a reader who knows no cryptography.
+
+A sentence says only what the bundle proves. Names and values are chosen by whoever signs a
+transaction, so they enter a sentence only through ``phrases``.
+
+Read in this order: ``phrases`` (names, values and dates), ``operations`` (the words for each kind
+of operation), ``summaries`` (the sentences for each kind of claim).
+"""

@@ -1,0 +1,296 @@
+"""The words for each kind of operation. Importing this module fails if a kind has none."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from enum import Enum
+from typing import Any, Final, TypeAlias
+
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.operations.kind import optional
+from twinledger.ledger import json_form, values
+from twinledger.ledger.canonical import MAX_DEPTH
+from twinledger.ledger.errors import Code, LedgerError, invariant
+from twinledger.ledger.limits import Limits
+from twinledger.proofs.wording.phrases import listing, moment, name, names, value
+from twinledger.v1 import governance_pb2, operation_pb2
+
+_ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
+
+
+class Verb(Enum):
+    """A verb, named by its infinitive; its value is the past tense."""
+
+    ADD = "added"
+    ADMIT = "admitted"
+    CAST = "cast"
+    CHANGE = "changed"
+    CREATE = "created"
+    DELETE = "deleted"
+    GIVE = "gave"
+    MAKE = "made"
+    PROPOSE = "proposed"
+    REMOVE = "removed"
+    REPLACE = "replaced"
+    REQUIRE = "required"
+    RETIRE = "retired"
+    REVOKE = "revoked"
+    SET = "set"
+    SUBMIT = "submitted"
+    TRANSFER = "transferred"
+    WITHDRAW = "withdrew"
+
+
+Actions: TypeAlias = list[tuple[Verb, str]]
+"""What an operation does: verbs, each with the words that follow it."""
+
+_UNREADABLE: Final = "a change that this version of twinledger cannot read"
+
+
+def describe(operation: operation_pb2.Operation, *, done: bool) -> str:
+    """Returns the words that follow an operation's authors, such as `set pump-7's flow to 13.0`.
+
+    Args:
+        operation: The operation as it was signed; it may be hostile.
+        done: Whether it took effect. If not, the verbs are infinitives, to follow `asked to`.
+    """
+    try:
+        message, actions = _read(operation)
+        conditions = _conditions(message)
+    except LedgerError:
+        actions, conditions = [(Verb.MAKE, _UNREADABLE)], []
+    clauses = [f"{verb.value if done else verb.name.lower()} {rest}" for verb, rest in actions]
+    return ", ".join([listing(clauses), *conditions])
+
+
+def property_phrase(twin_id: str, path: str, *, desired: bool) -> str:
+    """Returns `pump-7's flow`, or `the desired value of pump-7's flow`."""
+    return f"{'the desired value of ' if desired else ''}{name(twin_id)}'s {name(path)}"
+
+
+def link_phrase(source_id: str, relationship: str, target_id: str) -> str:
+    """Returns `link (feeds) from pump-7 to tank-1`."""
+    return f"link ({name(relationship)}) from {name(source_id)} to {name(target_id)}"
+
+
+def _read(operation: operation_pb2.Operation) -> tuple[Any, Actions]:
+    # A field of a newer version could change the meaning of those that are known.
+    known = operation_pb2.Operation()
+    known.CopyFrom(operation)
+    known.DiscardUnknownFields()
+    if known.SerializeToString() != operation.SerializeToString():
+        raise LedgerError(Code.UNKNOWN_FIELD)
+    kind, message = _choice(operation, "kind")
+    return message, ACTIONS[kind](message)
+
+
+def _choice(message: Any, oneof: str) -> tuple[str, Any]:
+    field = message.WhichOneof(oneof)
+    if field is None:
+        raise LedgerError(Code.UNKNOWN_OPERATION)
+    return field, getattr(message, field)
+
+
+def _conditions(message: Any) -> list[str]:
+    fields = {field.name: content for field, content in message.ListFields()}
+    conditions = []
+    if "expected_version" in fields:
+        twin = name(fields.get("twin_id") or fields.get("source_id", ""))
+        conditions.append(f"on condition that {twin} was at version {fields['expected_version']}")
+    if "observed_at_us" in fields:
+        conditions.append(f"stating that this was observed on {moment(fields['observed_at_us'])}")
+    return conditions
+
+
+# Twins.
+
+
+def _create(message: operation_pb2.CreateTwin) -> Actions:
+    model = f" of model {value(message.model)}" if message.model else ""
+    return [(Verb.CREATE, f"the twin {name(message.twin_id)}{model}"), *_changes(message)]
+
+
+def _changes(message: operation_pb2.CreateTwin | operation_pb2.UpdateTwin) -> Actions:
+    return [_change(message.twin_id, each) for each in message.changes]
+
+
+def _change(twin_id: str, change: operation_pb2.PropertyChange) -> tuple[Verb, str]:
+    desired = change.section == operation_pb2.SECTION_DESIRED
+    target = property_phrase(twin_id, change.path, desired=desired)
+    kind, content = _choice(change, "change")
+    if kind == "delete":
+        return Verb.DELETE, target
+    amount = value(values.from_wire(content, _ANY_DEPTH))
+    if kind == "increment":
+        return Verb.ADD, f"{amount} to {target}"
+    return Verb.SET, f"{target} to {amount}"
+
+
+def _link(message: operation_pb2.Relate | operation_pb2.Unrelate) -> str:
+    return link_phrase(message.source_id, message.name, message.target_id)
+
+
+def _retire(message: operation_pb2.RetireTwin) -> Actions:
+    successor = f" in favour of {name(message.successor_id)}" if message.successor_id else ""
+    return [(Verb.RETIRE, f"the twin {name(message.twin_id)}{successor}")]
+
+
+def _transfer(message: operation_pb2.TransferTwin) -> Actions:
+    return [(Verb.TRANSFER, f"the twin {name(message.twin_id)} to {name(message.new_owner)}")]
+
+
+# Policies.
+
+
+def _put_rule(message: operation_pb2.PutAccessRule) -> Actions:
+    rule = message.rule
+    right = f"the right to {_permissions(rule)} {_part(message.twin_id, rule.path)}"
+    return [(Verb.ADD, f"a rule that {_effect(rule)} {right}{_expiry(rule)}")]
+
+
+def _delete_rule(message: operation_pb2.DeleteAccessRule) -> Actions:
+    part = _part(message.twin_id, message.path)
+    return [(Verb.REMOVE, f"the rule that {_effect(message)} rights to {part}")]
+
+
+def _put_sign_off(message: operation_pb2.PutSignOff) -> Actions:
+    sign_off = message.sign_off
+    parties = f"{sign_off.required} of these parties ({'; '.join(map(_subject, sign_off.parties))})"
+    use = f"{_permissions(sign_off)} {_part(message.twin_id, sign_off.path)}"
+    return [(Verb.REQUIRE, f"the signatures of {parties} to {use}{_expiry(sign_off)}")]
+
+
+def _delete_sign_off(message: operation_pb2.DeleteSignOff) -> Actions:
+    return [(Verb.REMOVE, f"the demand for signatures on {_part(message.twin_id, message.path)}")]
+
+
+def _effect(rule: Any) -> str:
+    verb = {"grant": "grants", "revoke": "denies"}.get(json_form.to_json(rule).get("effect"))
+    if verb is None:
+        raise LedgerError(Code.UNKNOWN_FIELD)
+    return f"{verb} {_subject(rule.subject)}"
+
+
+def _subject(subject: str) -> str:
+    match [name(part) for part in subject.split(":")]:
+        case ["everyone", role]:
+            return f"every {role}"
+        case ["member", member]:
+            return f"the company {member}"
+        case ["member", member, role]:
+            return f"every {role} of {member}"
+        case ["identity", identity]:
+            return identity
+        case _:
+            return name(subject)
+
+
+def _permissions(message: Any) -> str:
+    return names(map(str, json_form.to_json(message).get("permissions", ())))
+
+
+def _part(twin_id: str, path: str) -> str:
+    return f"the part {name(path)} of {name(twin_id)}" if path else name(twin_id)
+
+
+def _expiry(message: Any) -> str:
+    expires_at_us = optional(message, "expires_at_us")
+    return "" if expires_at_us is None else f" until {moment(expires_at_us)}"
+
+
+# Identities, votes and nodes.
+
+
+def _admit(message: operation_pb2.AdmitIdentity) -> Actions:
+    role = json_form.to_json(message).get("role", "none")
+    start = f" from {moment(message.valid_from_us)}" if message.valid_from_us else ""
+    end = f" until {moment(message.valid_until_us)}" if message.valid_until_us else ""
+    return [(Verb.ADMIT, f"{name(message.identity)} in the role {role}{start}{end}")]
+
+
+def _propose(message: governance_pb2.Propose) -> Actions:
+    kind, change = _choice(message, "change")
+    return [(Verb.PROPOSE, f"that {PROPOSALS[kind](change)}")]
+
+
+def _newcomer(change: governance_pb2.AdmitMember) -> str:
+    try:
+        return f"the company {name(JoinFile.parse(change.join_file).member.name)} be admitted"
+    except LedgerError:
+        return "a company with an invalid join file be admitted"
+
+
+def _new_rules(change: governance_pb2.ChangeRules) -> str:
+    settings = [*change.rules, *change.limits]
+    return listing(f"{name(each.name)} be set to {each.value}" for each in settings)
+
+
+def _vote(message: governance_pb2.Vote) -> Actions:
+    # However many authors signed, only the first admin's member votes.
+    side = "for" if message.approve else "against"
+    return [(Verb.CAST, f"one company's vote {side} proposal {message.proposal}")]
+
+
+_NODE_PARTS: Final = {
+    "peer_address": "address for other servers",
+    "client_address": "address for clients",
+    "witness_key": "key for signing the ledger",
+    "log_key": "key for signing its log",
+    "add_certificate": "certificates",
+    "remove_certificate": "certificates",
+}
+
+
+def _update_node(message: governance_pb2.UpdateNode) -> Actions:
+    parts = [_NODE_PARTS[each.name] for each, _ in message.ListFields() if each.name in _NODE_PARTS]
+    about = f", giving its {listing(dict.fromkeys(parts))}" if parts else ""
+    return [(Verb.CHANGE, f"the entry of the server {name(message.node_id)}{about}")]
+
+
+def _replace_node(message: governance_pb2.ReplaceNode) -> Actions:
+    if message.node_id:
+        return [(Verb.REPLACE, f"the server {name(message.node_id)} with a new one")]
+    return [(Verb.ADD, "a server for a company that had none")]
+
+
+def complete(table: Mapping[str, Any], choices: Iterable[Any]) -> None:
+    """Raises INTERNAL unless the table has words for every choice of a protobuf `oneof`."""
+    missing = [each.name for each in choices if each.name not in table]
+    invariant(not missing, f"{__name__} has no words for {', '.join(missing)}")
+
+
+PROPOSALS: Final[dict[str, Callable[[Any], str]]] = {
+    "admit_member": _newcomer,
+    "remove_member": lambda change: f"the company {name(change.member)} be removed",
+    "change_rules": _new_rules,
+    "change_protocol": lambda change: (
+        f"protocol version {change.version} apply from block {change.activation_height} on"
+    ),
+}
+"""What is proposed, by the field in ``Propose.change``."""
+
+ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
+    "create_twin": _create,
+    "update_twin": _changes,
+    "relate": lambda message: [(Verb.ADD, f"a {_link(message)}")],
+    "unrelate": lambda message: [(Verb.REMOVE, f"the {_link(message)}")],
+    "retire_twin": _retire,
+    "transfer_twin": _transfer,
+    "put_access_rule": _put_rule,
+    "delete_access_rule": _delete_rule,
+    "put_sign_off": _put_sign_off,
+    "delete_sign_off": _delete_sign_off,
+    "admit_identity": _admit,
+    "revoke_identity": lambda message: [(Verb.REVOKE, f"the identity {name(message.identity)}")],
+    "rotate_key": lambda message: [(Verb.GIVE, f"{name(message.identity)} a new signing key")],
+    "propose": _propose,
+    "vote": _vote,
+    "withdraw": lambda message: [(Verb.WITHDRAW, f"proposal {message.proposal}")],
+    "update_node": _update_node,
+    "replace_node": _replace_node,
+    "submit_evidence": lambda _: [(Verb.SUBMIT, "evidence that a server signed two histories")],
+}
+"""What each kind of operation does, by its field in ``Operation.kind``."""
+
+complete(ACTIONS, operation_pb2.Operation.DESCRIPTOR.oneofs_by_name["kind"].fields)
+complete(PROPOSALS, governance_pb2.Propose.DESCRIPTOR.oneofs_by_name["change"].fields)

@@ -1,0 +1,122 @@
+"""Writes names, values and dates for a sentence, so that they cannot pass for its own words.
+
+A name has no spaces, and all other untrusted text stands between double quotes. Nothing else in a
+sentence is a double quote, so a reader and a program both see where such a text ends.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
+
+TEXT_CHARACTERS_MAX: Final = 80
+"""Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence."""
+_ITEMS_MAX: Final = 8
+_NAME: Final = re.compile(r"[A-Za-z0-9._:/-]{1,1100}")
+# Signs of units, then Latin, Greek, Cyrillic, Japanese, Chinese and Korean letters. All are
+# visible and run from left to right. A list, because Unicode's categories also admit blank
+# letters, letters that look like quotes, and scripts that reorder the words around them.
+_LETTERS: Final = (
+    r"\u00a3\u00a7\u00b0-\u00b3\u00b5\u20ac\u00c0-\u017f\u0391-\u03a1\u03a3-\u03ce\u0400-\u045f"
+    r"\u3041-\u3096\u30a1-\u30fc\u4e00-\u9fff\uac00-\ud7a3"
+)
+_UNPRINTABLE: Final = re.compile(rf"[^ -~{_LETTERS}]")
+# Two apostrophes look like a double quote, and a run of spaces can wrap into a line of its own.
+_MISLEADING: Final = re.compile(rf"""[^ -~{_LETTERS}]|["\\`]|(?<=')'|(?<= ) """)
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+# Not strftime, whose names depend on the locale.
+_MONTHS: Final = (
+    *("January", "February", "March", "April", "May", "June"),
+    *("July", "August", "September", "October", "November", "December"),
+)
+
+
+def printable(line: str) -> str:
+    """Returns a line in which no character can control a terminal, hide, or reorder others."""
+    return _UNPRINTABLE.sub(_escape, line)
+
+
+def quote(text: str) -> str:
+    """Returns a whole untrusted text between double quotes. Different ones stay different."""
+    return f'"{_MISLEADING.sub(_escape, text)}"'
+
+
+def _escape(match: re.Match[str]) -> str:
+    code = ord(match[0])
+    return f"\\u{code:04x}" if code < 1 << 16 else f"\\U{code:08x}"
+
+
+def name(text: str) -> str:
+    """Returns an id, a path or an address as it is; anything else is quoted."""
+    return text if _NAME.fullmatch(text) else quote(text)
+
+
+def names(texts: Iterable[str]) -> str:
+    """Returns names as `a, b and c`."""
+    return listing(map(name, texts))
+
+
+def listing(phrases: Iterable[str]) -> str:
+    """Returns phrases as `a, b and c`."""
+    items = list(phrases)
+    return " and ".join(filter(None, [", ".join(items[:-1]), *items[-1:]]))
+
+
+def plural(count: int, one: str, many: str) -> str:
+    """Returns a count followed by its noun in the singular or plural."""
+    return f"{count} {one if count == 1 else many}"
+
+
+def value(content: CanonicalValue) -> str:
+    """Returns a property's value, or says what it is if it is too large for a sentence."""
+    match content:
+        case str() if len(content) > TEXT_CHARACTERS_MAX:
+            beginning = quote(content[:TEXT_CHARACTERS_MAX])
+            return f"a text of {len(content)} characters that begins {beginning}"
+        case str():
+            return quote(content)
+        case bytes():
+            return f"{plural(len(content), 'byte', 'bytes')} of binary data"
+        case Timestamp():
+            return moment(content.us)
+        case list() | dict():
+            return _collection(content)
+        case _:
+            return "null" if content is None else repr(content).lower()
+
+
+def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> str:
+    items = list(content.values()) if isinstance(content, dict) else content
+    if len(items) > _ITEMS_MAX or any(isinstance(each, list | dict) for each in items):
+        noun = "table" if isinstance(content, dict) else "list"
+        return f"a {noun} of {plural(len(items), 'entry', 'entries')}"
+    if isinstance(content, dict):
+        return (
+            "{" + ", ".join(f"{quote(key)}: {value(each)}" for key, each in content.items()) + "}"
+        )
+    return "[" + ", ".join(map(value, items)) + "]"
+
+
+def day(time_us: int) -> str:
+    """Returns the day in UTC, such as `17 December 2026`."""
+    time = _calendar(time_us)
+    if time is None:
+        return f"a day outside the calendar ({time_us} microseconds from 1970)"
+    return f"{time.day} {_MONTHS[time.month - 1]} {time.year}"
+
+
+def moment(time_us: int) -> str:
+    """Returns the day and the second, such as `17 December 2026 at 08:00:07 UTC`."""
+    time = _calendar(time_us)
+    return day(time_us) + ("" if time is None else f" at {time:%H:%M:%S} UTC")
+
+
+def _calendar(time_us: int) -> datetime | None:
+    try:
+        return _EPOCH + timedelta(microseconds=time_us)
+    except OverflowError:
+        return None

@@ -1,0 +1,245 @@
+"""The plain sentences for each kind of claim, after the claim was checked.
+
+The first sentence stands alone: whoever reads no further must not be misled.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final, TypeAlias
+
+from twinledger.ledger.errors import invariant
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.json_form import value_from_json
+from twinledger.ledger.names import Section
+from twinledger.ledger.receipt import Event, EventKind, Receipt
+from twinledger.ledger.transaction import operation_messages, transaction_id
+from twinledger.proofs import claims, signed_transactions
+from twinledger.proofs.wording.operations import describe, link_phrase, property_phrase
+from twinledger.proofs.wording.phrases import day, listing, moment, name, names, plural, value
+from twinledger.twins import state_kinds
+from twinledger.v1 import operation_pb2
+
+Facts: TypeAlias = dict[str, Any]
+
+_RESULTS: Final = {
+    EventKind.PROPOSED: "That opened the vote on proposal {}, and did not yet decide it.",
+    EventKind.VOTED: "That did not yet decide proposal {}.",
+    EventKind.PROPOSAL_PASSED: "With that, proposal {} passed.",
+    EventKind.PROPOSAL_REJECTED: "With that, proposal {} failed.",
+    EventKind.WITNESS_DISQUALIFIED: "With that, the key of {} was disqualified.",
+}
+"""What a receipt's event adds to the words of its operation."""
+
+
+def summarize(claim: claims.Claim, header: BlockHeader, facts: Facts) -> tuple[str, ...]:
+    """Returns at least one sentence about a claim, given the header and facts of its check."""
+    return tuple(_SUMMARIES[claim.kind](claim, header, facts))
+
+
+def _when(header: BlockHeader) -> str:
+    # Many blocks can share a second, so only the height says which state is meant.
+    return f"{moment(header.time_us)} (block {header.height})"
+
+
+# Transactions.
+
+
+def _transaction(claim: claims.TransactionClaim, header: BlockHeader, _: Facts) -> Iterator[str]:
+    return _outcome(header, claim.transaction, claim.receipt)
+
+
+def _outcome(header: BlockHeader, raw: bytes, raw_receipt: bytes) -> Iterator[str]:
+    receipt, date = Receipt.decode(raw_receipt), day(header.time_us)
+    if not receipt.consumed:
+        # Its signatures may be forged, so nobody may be named as its author.
+        yield "One entry did not count in this block: neither its author nor its content is proven."
+        return
+    signed = signed_transactions.split(raw)
+    authors, operations = (
+        names(signed_transactions.authors(signed)),
+        operation_messages(signed.body),
+    )
+    if not receipt.committed:
+        yield f"On {date} the ledger REJECTED a request by {authors}. It changed nothing."
+        for each in operations:
+            yield f"Rejected, not done: the request to {describe(each, done=False)}."
+        return
+    changes = [
+        f"{authors} {describe(operation, done=True)}.{_result(event)}"
+        for operation, event in zip(operations, receipt.events, strict=False)
+    ]
+    if len(changes) == 1:
+        yield f"On {date} {changes[0]}"
+        return
+    yield f"On {date} {authors} made {len(changes)} changes in one transaction; all took effect."
+    yield from (f"Change {number}: {each}" for number, each in enumerate(changes, start=1))
+
+
+def _result(event: Event) -> str:
+    return " " + _RESULTS[event.kind].format(name(event.subject)) if event.kind in _RESULTS else ""
+
+
+def _block(claim: claims.BlockClaim, header: BlockHeader, _: Facts) -> Iterator[str]:
+    count = plural(len(claim.transactions), "entry", "entries")
+    yield f"On {_when(header)} the ledger recorded a block of exactly {count}."
+    for raw, receipt in zip(claim.transactions, claim.receipts, strict=False):
+        yield from _outcome(header, raw, receipt)
+
+
+def _transactions(claim: claims.TransactionsClaim, last: BlockHeader, _: Facts) -> Iterator[str]:
+    count = sum(len(each.transactions) for each in claim.blocks)
+    if not count:
+        yield f"On {_when(last)} the ledger recorded a block. This file does not show its content."
+        return
+    yield (
+        f"Up to {_when(last)} the ledger recorded {plural(count, 'transaction', 'transactions')}"
+        " that this file shows, and perhaps others."
+    )
+    for block in claim.blocks:
+        header = BlockHeader.decode(block.block.header)
+        for each in block.transactions:
+            yield from _outcome(header, each.transaction, each.receipt)
+
+
+# Twins.
+
+
+def _twin(_: claims.TwinClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    twin = facts["twin"]
+    yield f"On {_when(header)} {_standing(twin)}, and the ledger held {_entries(twin)} for it."
+    yield from _leaves(twin)
+
+
+def _standing(twin: Facts) -> str:
+    life = " was retired and" if twin["retired"] else ""
+    return f"the twin {name(twin['id'])}{life} belonged to {name(twin['owner'])}"
+
+
+def _entries(twin: Facts) -> str:
+    kinds = state_kinds.TABLE.leaf_kinds
+    return "exactly " + listing(plural(len(twin[k.plural]), k.name, k.plural) for k in kinds)
+
+
+def _leaves(twin: Facts) -> Iterator[str]:
+    for kind in state_kinds.TABLE.leaf_kinds:
+        for leaf in twin[kind.plural]:
+            yield f"The ledger held {_leaf(twin['id'], leaf)}. {_origin(leaf['origin'])}"
+
+
+def _leaf(twin_id: str, leaf: Facts) -> str:
+    match leaf:
+        case {"section": section, "path": path, "value": content}:
+            target = property_phrase(twin_id, path, desired=section == Section.DESIRED)
+            return f"{value(value_from_json(content))} as {target}"
+        case {"name": relationship, "target": target}:
+            return f"a {link_phrase(twin_id, relationship, target)}"
+        case _:
+            return f"the entry {name(leaf['key'])} of {name(twin_id)}"
+
+
+def _origin(origin: Facts) -> str:
+    # Not "set by": the last change may have been an increment.
+    return (
+        f"It was last written by {names(origin['authors'])} on {moment(origin['block_time_us'])}."
+    )
+
+
+def _property(claim: claims.PropertyClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    if leaf := facts["leaf"]:
+        yield f"On {_when(header)} the ledger held {_leaf(claim.id, leaf)}."
+        yield _origin(leaf["origin"])
+    else:
+        yield f"On {_when(header)} the ledger held {_nothing(claim.id, facts['key'])}."
+    yield f"At that time {_standing(facts['twin'])}."
+
+
+def _nothing(twin_id: str, key: str) -> str:
+    section, _, path = key.partition("/")
+    if section in tuple(Section):
+        target = property_phrase(twin_id, path, desired=section == Section.DESIRED)
+        return f"nothing as {target} (longer names, beginning {name(path)}/, are not covered)"
+    if section == state_kinds.RELATIONSHIP.name:
+        relationship, _, target = path.partition("/")
+        return f"no {link_phrase(twin_id, relationship, target)}"
+    return f"no entry {name(key)} of {name(twin_id)}"
+
+
+def _parts(_: claims.PartsClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    count = plural(len(facts["twins"]), "twin", "twins")
+    yield f"This file shows parts of {count} as the ledger held them on {_when(header)}."
+    for twin in facts["twins"]:
+        yield f"At that time {_standing(twin)}."
+        yield from _leaves(twin)
+
+
+def _absent(claim: claims.AbsentClaim, header: BlockHeader, _: Facts) -> Iterator[str]:
+    yield f"On {_when(header)} the ledger had no twin named {name(claim.id)}."
+
+
+def _silence(claim: claims.SilenceClaim, header: BlockHeader, _: Facts) -> Iterator[str]:
+    first = BlockHeader.decode(claim.first.block.header)
+    yield (
+        f"After {_when(first)}, up to and including {_when(header)}, the ledger recorded no change"
+        f" to the twin {name(claim.id)}."
+    )
+
+
+def _history(claim: claims.HistoryClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    twin, count = facts["twin"], plural(len(claim.updates), "change", "changes")
+    disclosed: dict[bytes, tuple[str, dict[int, operation_pb2.Operation]]] = {
+        transaction_id(each.body): (
+            names(signed_transactions.authors(each)),
+            dict(enumerate(operation_messages(each.body))),
+        )
+        for each in claim.transactions
+    }
+    hidden = sum(each.transaction not in disclosed for each in claim.updates)
+    yield (
+        f"Up to {_when(header)} the ledger recorded exactly {count} to the twin {name(claim.id)}."
+        + (
+            f" This file leaves out the content of {hidden}."
+            if hidden
+            else " All are in this file."
+        )
+    )
+    for number, update in enumerate(claim.updates, start=1):
+        words = "its author and its content are not in this file"
+        if update.transaction in disclosed:
+            authors, operations = disclosed[update.transaction]
+            operation = operations.get(update.operation, operation_pb2.Operation())
+            words = f"{authors} {describe(operation, done=True)}"
+        yield f"Change {number}, on {moment(update.time.us)}: {words}."
+    yield f"After these changes {_standing(twin)}, and the ledger held {_entries(twin)} for it."
+    yield from _leaves(twin)
+
+
+# The ledger as a whole.
+
+
+def _head(_: claims.HeadClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    ledger, members = value(facts["consortium"]), names(facts["members"])
+    yield f"On {_when(header)} the ledger {ledger} was shared by the companies {members}."
+
+
+def _state(_: claims.StateClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    count = plural(len(facts["values"]), "name", "names")
+    yield f"This file shows the ledger's internal records under {count} as of {_when(header)}."
+    for key, record in facts["values"].items():
+        yield f"The ledger held {'no' if record is None else 'a'} record under {name(key)}."
+
+
+_SUMMARIES: Final[dict[str, Callable[[Any, BlockHeader, Facts], Iterable[str]]]] = {
+    "head": _head,
+    "twin": _twin,
+    "property": _property,
+    "absent": _absent,
+    "history": _history,
+    "silence": _silence,
+    "transaction": _transaction,
+    "block": _block,
+    "state": _state,
+    "parts": _parts,
+    "transactions": _transactions,
+}
+invariant(_SUMMARIES.keys() == claims.CLAIMS.keys(), "every kind of claim has a summary")
