@@ -305,7 +305,9 @@ def read_note(raw):
     for row in tail[:-1].split("\n"):
         line = re.fullmatch("\u2014 ([!-*,-~]{1,255}) ([ -~]*)", row)
         need(line, name)
-        lines.append((line[1], unbase64(line[2])))
+        content = unbase64(line[2])
+        need(4 < len(content) <= 8192, name)
+        lines.append((line[1], content))
     need(len(lines) <= MAX_LINES, name)
     return (signed + "\n").encode(), head, lines
 

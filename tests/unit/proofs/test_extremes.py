@@ -4,6 +4,7 @@ The file is meant to be copied, so its functions must hold without the checks th
 """
 
 import random
+from base64 import b64encode
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from hashlib import sha256
@@ -145,6 +146,12 @@ def test_values_notes_transactions_and_state_proofs_agree_when_damaged(rounds: i
         for _ in range(rounds):
             raw = damaged(valid, chance)
             assert passes(ours, raw) == passes(theirs, raw), raw
+
+
+@pytest.mark.parametrize("size", [0, 4, 5, 8192, 8193])
+def test_both_bound_the_size_of_a_signature_line(size: int):
+    note = world().certificate(9) + "\u2014 z/z ".encode() + b64encode(bytes(size)) + b"\n"
+    assert passes(SignedNote.parse, note) == passes(REFERENCE.read_note, note) == (4 < size <= 8192)
 
 
 @pytest.mark.parametrize("every", [16, pytest.param(1, marks=pytest.mark.full)])
