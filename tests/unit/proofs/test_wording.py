@@ -188,7 +188,7 @@ def test_an_operation_of_a_newer_version_is_not_guessed_at():
 
 def test_a_reported_path_cannot_pass_for_a_desired_one():
     reported = update("t", set_("desired/flow", 1))
-    desired = operations.update_twin("t", operations.changes_of(desired={"flow": 1}))
+    desired = operations.update_twin("t", desired={"flow": 1})
     assert describe(reported, done=True) == "set t's desired/flow to 1"
     assert describe(desired, done=True) == "set the desired value of t's flow to 1"
 
@@ -222,10 +222,8 @@ def test_a_time_beyond_the_calendar_is_not_made_a_date(time_us: int):
 
 def test_a_proven_twin_has_the_json_of_a_twin_that_was_read():
     ledger = World()
-    changes = operations.changes_of(reported={"a/b": b"\x00"}, desired={"n": 1.0})
-    ledger.append(
-        ledger.sign(create("u"), operations.create_twin("t", changes), relate("t", "r", "u"))
-    )
+    creation = operations.create_twin("t", set={"a/b": b"\x00"}, desired={"n": 1.0})
+    ledger.append(ledger.sign(create("u"), creation, relate("t", "r", "u")))
     facts = proven(ledger, ledger.builder().twin_claim(TwinId("t"))).claim.facts["twin"]
     state = ledger.state.leaves
     properties = tuple(
@@ -234,5 +232,5 @@ def test_a_proven_twin_has_the_json_of_a_twin_that_was_read():
     )
     link = Relationship.decode(RelationshipName("r"), TwinId("u"), state[b"relationship/t/r/u"])
     history_head = bytes.fromhex(facts["history_head"])
-    read = Twin("t", "", "utility", 2, history_head, False, None, properties, (link,), 1)
+    read = Twin("t", "", "utility", 2, history_head, False, None, 1, properties, (link,))
     assert facts == to_json(read)
