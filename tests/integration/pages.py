@@ -14,7 +14,7 @@ A page is typed from top to bottom into one shell, in an empty folder. Every com
 Promised lines must have been printed one after the other; blank lines and the width of gaps do not
 count. These parts may differ:
 
-* hashes, times and ports on 127.0.0.1;
+* hashes, times, ports on 127.0.0.1 and the length of a table's rule;
 * `...` or `…`: any text in that line, or any number of lines if it stands alone;
 * the words that `<!-- varies: 109, utility-1 -->` lists in the line above the block: any one word.
 
@@ -70,6 +70,7 @@ _ALWAYS_VARYING: Final = (
     r"\b[0-9a-f]{16,}\b",
     r"\d{4}-\d\d-\d\dT[\d:.]+(?:\+00:00|Z)",
     r"127\.0\.0\.1:\d+",
+    r"─+",
 )
 
 
@@ -229,7 +230,8 @@ def _environment(installed: bool) -> dict[str, str]:
         if not name.startswith(("TWINLEDGER_", "VIRTUAL_ENV")) or name == PORTS_VARIABLE
     }
     path = [each for each in os.get_exec_path() if not Path(each, "twinledger").exists()]
-    return inherited | {"PATH": os.pathsep.join([str(PROGRAMS), *path] if installed else path)}
+    path = [str(PROGRAMS), *path] if installed else path
+    return inherited | {"PATH": os.pathsep.join(path), "COLUMNS": "120"}
 
 
 def _end_group(group: int) -> None:
