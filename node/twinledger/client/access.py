@@ -64,7 +64,8 @@ class AccessControl:
     ) -> TransactionReceipt:
         """Denies a subject permissions at and below a path, overriding grants there or above.
 
-        A revocation is a rule too: it stays until it expires or is dropped.
+        A revocation is a rule too: it stays until it expires or is dropped. Revoking READ hides
+        nothing from a member that runs a node: its disk holds every value.
         """
         rule = operations.rule(
             subject, permissions, path=path, effect=Effect.REVOKE, expires_at=expires_at

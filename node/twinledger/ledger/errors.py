@@ -34,7 +34,8 @@ class LedgerError(Exception):
     def message(self) -> str:
         """A sentence that describes the error."""
         sentence = CATALOGUE[self.code].sentence
-        return f"{sentence}: {self.detail}." if self.detail else f"{sentence}."
+        text = f"{sentence}: {self.detail}" if self.detail else sentence
+        return text if text.endswith((".", "?", "?)")) else f"{text}."
 
     @property
     def next_step(self) -> str:

@@ -34,6 +34,12 @@ MAX_CHARACTERS: Final = 16 * 2**20
 MAX_MESSAGE_DEPTH: Final = 32
 """How deeply messages may nest. Typed values have their own limit, ``canonical.MAX_DEPTH``."""
 
+_INT_DIGITS_MAX: Final = 640
+"""Python may refuse to read more. A shorter int is refused later, when its path is known."""
+_INT_RANGE: Final = (
+    "a whole number must fit in 64 bits (up to 19 digits); put a longer one in double quotes to "
+    "store it as text"
+)
 _VALUE: Final = "twinledger.v1.Value"
 _OPERATION: Final = "twinledger.v1.Operation"
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
@@ -189,16 +195,28 @@ def parse(text: str) -> Any:
     """Parses JSON strictly: no NaN, no infinity, no duplicate key.
 
     Raises:
-        LedgerError: TOO_LARGE, VALUE_TOO_DEEP, NOT_FINITE, or BAD_REQUEST for a syntax error.
+        LedgerError: TOO_LARGE, VALUE_TOO_DEEP, NOT_FINITE, BAD_VALUE for an absurdly long int, or
+            BAD_REQUEST for a syntax error.
     """
     if len(text) > MAX_CHARACTERS:
         raise LedgerError(Code.TOO_LARGE, f"JSON may have at most {MAX_CHARACTERS} characters")
     try:
-        return json.loads(text, parse_constant=_refuse_constant, object_pairs_hook=_unique_keys)
+        return json.loads(
+            text,
+            parse_int=_parse_int,
+            parse_constant=_refuse_constant,
+            object_pairs_hook=_unique_keys,
+        )
     except ValueError as error:
         raise LedgerError(Code.BAD_REQUEST, f"not JSON: {error}") from error
     except RecursionError:
         raise LedgerError(Code.VALUE_TOO_DEEP, "the JSON nests too deeply") from None
+
+
+def _parse_int(digits: str) -> int:
+    if len(digits) > _INT_DIGITS_MAX:
+        raise LedgerError(Code.BAD_VALUE, _INT_RANGE)
+    return int(digits)
 
 
 def _refuse_constant(name: str) -> NoReturn:
@@ -305,7 +323,7 @@ def value_from_json(content: Any, path: str = "", depth_left: int = MAX_DEPTH) -
         case float() if not math.isfinite(content):
             refuse(path, repr(content), Code.NOT_FINITE)
         case int() if not INT_MIN <= content <= INT_MAX:
-            refuse(path, "an int needs more than 64 bits", Code.BAD_VALUE)
+            refuse(path, _INT_RANGE, Code.BAD_VALUE)
         case {"$bytes": str(text)} if len(content) == 1:
             return _from_base64(text, path)
         case {"$time_us": time_us} if len(content) == 1 and type(time_us) is int:

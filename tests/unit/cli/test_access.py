@@ -20,6 +20,7 @@ from twinledger.client import (
     Subject,
 )
 from twinledger.client import operations as build
+from twinledger.ledger.json_form import to_json
 from twinledger.ledger.transaction import operation_messages
 from twinledger.twins.access_rules import PolicyPath
 from twinledger.v1 import transaction_pb2
@@ -170,3 +171,27 @@ SIGN_OFF = SignOff(PolicyPath("reported"), WRITE, 2, (MAKER, Subject.parse("memb
 )
 def test_the_deciding_rule_is_explained_in_plain_words(decision: AccessDecision, text: str) -> None:
     assert reason(decision) == text
+
+
+@pytest.mark.parametrize(
+    ("arguments", "warns"),
+    [
+        (("revoke", "pump-7", "member:maker", "write", "read"), True),
+        (("grant", "pump-7", "member:maker", "read", "--until", "5"), True),
+        (("drop", "pump-7", "member:maker"), True),
+        (("transfer", "pump-7", "maker"), True),
+        (("revoke", "pump-7", "member:maker", "write"), False),
+        (("grant", "pump-7", "member:maker", "read"), False),
+        (("drop", "pump-7", "member:maker", "--effect", "revoke"), False),
+    ],
+)
+def test_ending_a_right_to_read_warns_that_every_node_still_stores_the_values(
+    talk: Run, node: FakeNode, arguments: tuple[str, ...], warns: bool
+) -> None:
+    assert ("Its disk holds every value" in talk("access", *arguments).stderr) == warns
+    assert len(json.loads(talk("access", *arguments, "--json").stdout)["warnings"]) == warns
+    line = json.dumps(to_json(sent(node)[0]))
+    assert talk("tx", "submit", "-", text=f"{line}\n{line}").stderr.count("Warning: ") == warns
+    assert (
+        len(json.loads(talk("tx", "submit", "-", "--json", text=line).stdout)["warnings"]) == warns
+    )

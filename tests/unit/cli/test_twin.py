@@ -9,7 +9,7 @@ from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode
 from twinledger.client import Operation, Timestamp, Value, operations
 from twinledger.ledger.transaction import operation_messages
-from twinledger.v1 import transaction_pb2
+from twinledger.v1 import transaction_pb2, twin_service_pb2
 
 
 def sent(node: FakeNode) -> Operation:
@@ -150,3 +150,47 @@ def test_watching_ends_after_as_many_updates_as_are_wanted(talk: Run) -> None:
 def test_an_invalid_cursor_is_refused(talk: Run) -> None:
     done = talk("twin", "watch", "--after", "yesterday", "--json")
     assert json.loads(done.stderr)["code"] == "BAD_REQUEST"
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("twin", "get", "pump-7"),
+        ("twin", "history", "pump-7"),
+        ("twin", "watch", "pump-7", "--after", "0:0", "--limit", "1"),
+        ("block", "get", "1"),
+    ],
+)
+def test_a_long_value_is_shortened_unless_it_is_asked_for_in_full(
+    talk: Run, node: FakeNode, command: tuple[str, ...]
+) -> None:
+    long = "x" * 80_000
+    talk("twin", "set", "pump-7", "flow=1.0", f"manual=\x9b{long}")
+    node.properties = [
+        twin_service_pb2.Property(path=each.path, section=each.section, value=each.set)
+        for each in sent(node).update_twin.changes
+    ]
+    short, full = talk(*command).stdout, talk(*command, "--full").stdout
+    assert max(map(len, short.splitlines())) < 200
+    assert "(80,008 characters, see --full)" in short
+    assert f'"\\u009b{long}"' in full
+    assert len(full) < len(long) + 2000
+
+
+@pytest.mark.parametrize("value", ["9" * 5000, f"[-{'9' * 5000}]"], ids=["alone", "in a list"])
+def test_a_number_of_thousands_of_digits_is_refused(talk: Run, node: FakeNode, value: str) -> None:
+    done = talk("twin", "set", "pump-7", f"flow={value}")
+    assert done.exit_code == 1
+    assert "a whole number must fit in 64 bits" in done.stderr
+    assert node.received == []
+
+
+def test_a_history_says_what_a_rule_grants(talk: Run) -> None:
+    talk("access", "grant", "pump-7", "member:maker", "write", "--path", "reported/motor")
+    history = talk("twin", "history", "pump-7").stdout
+    assert all(word in history for word in ("maker", "write", "reported/motor"))
+
+
+def test_a_usage_error_that_ends_in_a_question_gets_no_full_stop(talk: Run) -> None:
+    done = talk("twin", "get", "pump-7", "--jsn", "--json")
+    assert json.loads(done.stderr)["message"].rstrip(")").endswith("?")

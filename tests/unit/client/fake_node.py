@@ -189,6 +189,7 @@ class FakeNode(
         self.read_steps: deque[Step] = deque()
         """What reads and streams meet before an answer."""
         self.door: Refusal | None = None
+        self.properties: list[twin_service_pb2.Property] = []
         """What every call meets, before anything is read of it."""
         self.behind: deque[int] = deque()
         """Heights that GetHead tells before the true one."""
@@ -363,6 +364,7 @@ class FakeNode(
             version=self.ledger.height,
             history_head=bytes(32),
         )
+        twin.properties.extend(self.properties)
         return twin_service_pb2.GetTwinResponse(twin=twin, height=self.ledger.height)
 
     def ListTwins(self, request: Any, context: Any) -> Any:

@@ -15,10 +15,11 @@ def value_of(text: str) -> PropertyValue:
     """Parses a text as JSON if it is valid JSON, and otherwise returns the text itself.
 
     Raises:
-        LedgerError: NOT_FINITE for NaN and Infinity, BAD_VALUE for a $ form that is not ours.
+        LedgerError: NOT_FINITE for NaN and Infinity, BAD_VALUE for an int beyond 64 bits or a $
+            form that is not ours.
     """
     try:
-        json.loads(text)
+        json.loads(text, parse_int=str)  # only the syntax matters here
     except (ValueError, RecursionError):
         return text
     return json_form.value_from_json(json_form.parse(text))

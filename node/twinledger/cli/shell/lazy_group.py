@@ -109,7 +109,7 @@ class LazyGroup(ExampledGroup):
         except click.UsageError as error:
             if not wants_json(ctx):
                 raise
-            report(LedgerError(Code.BAD_REQUEST, error.format_message().rstrip(".")), ctx)
+            report(LedgerError(Code.BAD_REQUEST, error.format_message()), ctx)
             ctx.exit(2)
         except OSError as error:
             if error.errno not in _OUTPUT_ERRORS:

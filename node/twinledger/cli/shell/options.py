@@ -52,6 +52,12 @@ def json_option(command: Command) -> Command:
     return option(command)
 
 
+def full_option(command: Command) -> Command:
+    """Adds `--full`, for commands that shorten long values."""
+    option = click.option("--full", is_flag=True, help="Do not shorten long values.")
+    return option(command)
+
+
 def expected_version_option(command: Command) -> Command:
     """Adds `--expected-version`, for compare-and-set."""
     option = click.option(

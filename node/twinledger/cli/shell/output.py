@@ -3,12 +3,15 @@
 import json
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any
+from typing import Any, Final
 
 import click
 
+from twinledger.ledger.errors import printable
 from twinledger.ledger.json_form import to_json
 from twinledger.proofs.checking import rendering
+
+COLUMN_WIDTH_MAX: Final = 80
 
 
 def print_json(content: Any) -> None:
@@ -30,13 +33,25 @@ def print_fields(fields: Iterable[tuple[str, Any]]) -> None:
 
 
 def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
-    """Prints a table with one line per row, as plain text that can be copied and pasted."""
-    cells = [["-" if cell is None else str(cell) for cell in row] for row in rows]
+    """Prints a table with one line per row, as plain text that can be copied and pasted.
+
+    A cell wider than `COLUMN_WIDTH_MAX` is printed whole, and shifts only the rest of its own row.
+    """
+    cells = [["-" if cell is None else printable(str(cell)) for cell in row] for row in rows]
     table = [list(columns), *cells]
-    widths = [max(len(row[i]) for row in table) for i in range(len(columns))]
+    widths = [
+        max(len(cell) for cell in column if len(cell) <= COLUMN_WIDTH_MAX)
+        for column in zip(*table, strict=True)
+    ]
     for row in table:
         line = "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True))
         click.echo(line.rstrip())
+
+
+def print_warnings(warnings: Iterable[str]) -> None:
+    """Prints warnings on standard error."""
+    for warning in warnings:
+        click.echo(f"Warning: {warning}", err=True)
 
 
 def time_text(time_us: int | None) -> str | None:

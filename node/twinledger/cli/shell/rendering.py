@@ -1,10 +1,25 @@
-"""Values, operations and outcomes as one line of text each."""
+"""Values, operations, outcomes and warnings as one line of text each."""
 
 import json
-from typing import Any
+from collections.abc import Iterable
+from typing import Any, Final
 
+from twinledger.proofs.wording.operations import describe
+
+from twinledger.cli.shell.output import COLUMN_WIDTH_MAX
 from twinledger.client import Operation, PropertyValue
 from twinledger.ledger import json_form
+from twinledger.ledger.errors import printable
+from twinledger.v1 import operation_pb2
+
+_SUMMARY_LENGTH_MAX: Final = 300
+_TERSE: Final = frozenset({"create", "update", "relate", "unrelate", "retire"})
+"""The operations that fill a history. They are written like their commands, the rest in words."""
+_STILL_STORED: Final = (
+    "access rules hide nothing from a member that runs a node. Its disk holds every value, past "
+    "and future, and its admins and auditors may read them all. Encrypt a secret before you "
+    "write it, or keep it off the ledger."
+)
 
 
 def outcome_text(outcome: str, code: str | None) -> str:
@@ -12,23 +27,61 @@ def outcome_text(outcome: str, code: str | None) -> str:
     return f"{outcome} ({code})" if code else outcome
 
 
-def value_text(value: PropertyValue) -> str:
-    """Returns a value as JSON on one line."""
-    return json.dumps(json_form.value_to_json(value), ensure_ascii=False)
+def value_text(value: PropertyValue, *, full: bool) -> str:
+    """Returns a value as JSON on one line; a long one is shortened unless `full` is set."""
+    return _json_text(json_form.value_to_json(value), full)
 
 
-def operation_text(operation: Operation) -> str:
-    """Returns a summary such as `update flow=13.0`, which leaves out the twin's id."""
+def operations_text(operations: Iterable[Operation], *, full: bool) -> str:
+    """Returns a summary such as `update flow=13.0`, shortened unless `full` is set."""
+    text = "; ".join(_operation_text(each, full) for each in operations)
+    return _shortened(text, _SUMMARY_LENGTH_MAX, full)
+
+
+def _operation_text(operation: Operation, full: bool) -> str:
     fields = json_form.to_json(operation)
+    if fields["operation"] is None:
+        return "(not disclosed)"
+    if fields["operation"] not in _TERSE:
+        return describe(operation, done=False)
     related = [fields[name] for name in ("name", "target", "successor") if name in fields]
-    changes = [_change_text(change) for change in fields.get("changes", [])]
-    return " ".join([fields["operation"] or "(not disclosed)", *related, *changes])
+    changes = [_change_text(change, full) for change in fields.get("changes", [])]
+    return " ".join([fields["operation"], *related, *changes])
 
 
-def _change_text(change: dict[str, Any]) -> str:
+def _change_text(change: dict[str, Any], full: bool) -> str:
     path = ("desired:" if change.get("section") == "desired" else "") + change.get("path", "")
     if "set" in change:
-        return f"{path}={json.dumps(change['set'], ensure_ascii=False)}"
+        return f"{path}={_json_text(change['set'], full)}"
     if "increment" in change:
-        return f"{path}+={json.dumps(change['increment'])}"
+        return f"{path}+={_json_text(change['increment'], full)}"
     return f"-{path}"
+
+
+def _json_text(content: Any, full: bool) -> str:
+    return _shortened(json.dumps(content, ensure_ascii=False), COLUMN_WIDTH_MAX, full)
+
+
+def _shortened(text: str, length_max: int, full: bool) -> str:
+    text = printable(text)
+    if full or len(text) <= length_max:
+        return text
+    note = f"... ({len(text):,} characters, see --full)"
+    return text[: length_max - len(note)] + note
+
+
+def read_warnings(operations: Iterable[Operation]) -> list[str]:
+    """Returns the warning that is due if an operation takes away the right to read, else none."""
+    return [_STILL_STORED] if any(map(_restricts_reading, operations)) else []
+
+
+def _restricts_reading(operation: Operation) -> bool:
+    match operation.WhichOneof("kind"):
+        case "put_access_rule":
+            rule = operation.put_access_rule.rule
+            ends = rule.effect == operation_pb2.EFFECT_REVOKE or rule.HasField("expires_at_us")
+            return ends and operation_pb2.PERMISSION_READ in rule.permissions
+        case "delete_access_rule":  # it does not name the permissions that the grant had
+            return operation.delete_access_rule.effect == operation_pb2.EFFECT_GRANT
+        case kind:
+            return kind == "transfer_twin"  # the default rules leave the former owner

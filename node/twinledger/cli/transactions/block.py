@@ -7,9 +7,9 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.options import full_option, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
-from twinledger.cli.shell.rendering import operation_text, outcome_text
+from twinledger.cli.shell.rendering import operations_text, outcome_text
 from twinledger.client import Block, Ledger, Operation
 from twinledger.client.records.chain import body_of
 from twinledger.ledger.errors import Code, LedgerError
@@ -30,9 +30,10 @@ twinledger block get head --json --devnet D
 """
 )
 @click.argument("height", metavar="HEIGHT|head")
+@full_option
 @json_option
 @connection_options
-def get(height: str, as_json: bool, connection: Connection) -> None:
+def get(height: str, full: bool, as_json: bool, connection: Connection) -> None:
     """Shows a block and its transactions.
 
     HEIGHT is the block's number; block 0 founded the ledger. `head` stands for the newest block.
@@ -62,7 +63,8 @@ def get(height: str, as_json: bool, connection: Connection) -> None:
     )
     if transactions:
         click.echo()
-        print_table(("INDEX", "TRANSACTION", "OUTCOME", "OPERATIONS"), map(_row, transactions))
+        rows = [_row(transaction, full) for transaction in transactions]
+        print_table(("INDEX", "TRANSACTION", "OUTCOME", "OPERATIONS"), rows)
 
 
 def _transaction(block: Block, index: int) -> dict[str, Any]:
@@ -95,9 +97,9 @@ def _has_json(operations: Iterable[Operation]) -> bool:
     return True
 
 
-def _row(transaction: dict[str, Any]) -> tuple[object, ...]:
+def _row(transaction: dict[str, Any], full: bool) -> tuple[object, ...]:
     summary = "not a valid transaction"
     if "operations" in transaction:
-        summary = "; ".join(map(operation_text, transaction["operations"]))
+        summary = operations_text(transaction["operations"], full=full)
     outcome = outcome_text(transaction["outcome"], transaction["code"])
     return transaction["index"], transaction["transaction_id"], outcome, summary

@@ -12,8 +12,9 @@ from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColum
 from twinledger.cli.shell.advice import completed, next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.output import print_json, print_json_line
+from twinledger.cli.shell.output import print_json, print_json_line, print_warnings
 from twinledger.cli.shell.proving import print_proof, save_proof
+from twinledger.cli.shell.rendering import read_warnings
 from twinledger.client import (
     Code,
     Ledger,
@@ -48,6 +49,8 @@ class Report:
         )
         self._task = self._progress.add_task(title, total=None)
         self._line_numbers: list[int] = []  # indexed by `TransactionResult.position`
+        self._warnings: dict[int, list[str]] = {}  # by line, until its outcome is known
+        self._warned: set[str] = set()
         self.done = 0
         self.failed = 0
         self.unknown = 0
@@ -61,15 +64,19 @@ class Report:
         if not self._as_json:
             unknown = f", {self.unknown} not known" if self.unknown else ""
             click.echo(f"{self.done} done, {self.failed} failed{unknown}.")
+            print_warnings(sorted(self._warned))
 
-    def add_sent(self, line_number: int) -> None:
+    def add_sent(self, line_number: int, transaction: Sequence[Operation]) -> None:
         """Records that the transaction of this line was passed to the SDK."""
         self._line_numbers.append(line_number)
+        self._warnings[line_number] = read_warnings(transaction)
         self._progress.update(self._task, total=len(self._line_numbers))
 
     def add_outcome(self, outcome: TransactionResult) -> None:
         """Counts and prints the outcome of one transaction."""
         line_number, error = self._line_numbers[outcome.position], outcome.error
+        warnings = self._warnings.pop(line_number)
+        self._warned.update(warnings)
         self._progress.advance(self._task)
         if error is None:
             self.done += 1
@@ -85,6 +92,7 @@ class Report:
                     "stage": outcome.status.stage if outcome.status else None,
                     "receipt": outcome.status.receipt if outcome.status else None,
                     "error": error_json(error) if error else None,
+                    "warnings": warnings,
                 }
             )
         elif error is not None:
@@ -133,7 +141,7 @@ async def submit_lines(
 
     async def transactions() -> AsyncIterator[Sequence[Operation]]:
         for number, transaction in _transactions(lines):
-            report.add_sent(number)
+            report.add_sent(number, transaction)
             yield transaction
 
     async for outcome in ledger.submit_many(transactions(), window=window, wait=wait):
@@ -171,13 +179,21 @@ def submit_with_receipt(
         save_proof(proof, out)
     except click.FileError as error:
         raise click.FileError(str(out), _with_effect_note(error.message, receipt)) from error
+    warnings = read_warnings(transactions[0])
     if as_json:
         status = {"transaction_id": receipt.transaction_id, "stage": Stage.CERTIFIED}
         print_json(
-            {**status, "file": out, "bytes": len(proof.raw), "proof": proof.proven.as_json()}
+            {
+                **status,
+                "file": out,
+                "bytes": len(proof.raw),
+                "proof": proof.proven.as_json(),
+                "warnings": warnings,
+            }
         )
     else:
         print_proof(proof, out, connection)
+        print_warnings(warnings)
 
 
 def _check_writable(out: Path) -> None:

@@ -158,6 +158,8 @@ def revoke(
 
     This adds a rule, which stays in force until it expires or is dropped. To undo a grant and
     change nothing else, drop the grant instead.
+
+    Revoking read hides nothing from a member that runs a node: its disk holds every value.
     """
     rule = operations.rule(effect=Effect.REVOKE, permissions=_permissions(permissions), **terms)
     return operations.put_rule(twin_id, rule, expected_version=expected_version)

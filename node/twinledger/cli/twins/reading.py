@@ -7,7 +7,7 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.options import full_option, json_option
 from twinledger.cli.shell.output import (
     print_fields,
     print_json,
@@ -15,25 +15,26 @@ from twinledger.cli.shell.output import (
     print_table,
     time_text,
 )
-from twinledger.cli.shell.rendering import operation_text, value_text
+from twinledger.cli.shell.rendering import operations_text, value_text
 from twinledger.client import Cursor, Direction, Ledger, Twin, TwinSummary, TwinUpdate
 from twinledger.ledger.json_form import record_to_json
 
 
 @click.command(cls=ExampledCommand, example="twinledger twin get pump-7 --devnet D")
 @click.argument("twin_id", metavar="ID")
+@full_option
 @json_option
 @connection_options
-def get(twin_id: str, as_json: bool, connection: Connection) -> None:
+def get(twin_id: str, full: bool, as_json: bool, connection: Connection) -> None:
     """Shows a twin: its properties, where each value came from, and its relationships."""
     twin = connection.run(lambda ledger: ledger.twins.get(twin_id))
     if as_json:
         print_json(twin)
     else:
-        _print_twin(twin)
+        _print_twin(twin, full)
 
 
-def _print_twin(twin: Twin) -> None:
+def _print_twin(twin: Twin, full: bool) -> None:
     print_fields(
         [
             ("twin", twin.id),
@@ -54,7 +55,7 @@ def _print_twin(twin: Twin) -> None:
                 (
                     each.path,
                     each.section,
-                    value_text(each.value),
+                    value_text(each.value, full=full),
                     ",".join(each.origin.authors),
                     time_text(each.origin.observed_at_us),
                     time_text(each.origin.block_time_us),
@@ -109,9 +110,12 @@ def list_twins(
     default=0,
     help="Only updates after this version.",
 )
+@full_option
 @json_option
 @connection_options
-def history(twin_id: str, after_version: int, as_json: bool, connection: Connection) -> None:
+def history(
+    twin_id: str, after_version: int, full: bool, as_json: bool, connection: Connection
+) -> None:
     """Shows every update of a twin, oldest first, with its authors and times."""
 
     async def work(ledger: Ledger) -> list[TwinUpdate]:
@@ -123,11 +127,12 @@ def history(twin_id: str, after_version: int, as_json: bool, connection: Connect
         print_json({"twin": twin_id, "updates": updates})
         return
     print_table(
-        ("VERSION", "POSITION", "BLOCK TIME", "OBSERVED", "BY", "OPERATION"), map(_row, updates)
+        ("VERSION", "POSITION", "BLOCK TIME", "OBSERVED", "BY", "OPERATION"),
+        [_row(update, full) for update in updates],
     )
 
 
-def _row(update: TwinUpdate) -> tuple[Any, ...]:
+def _row(update: TwinUpdate, full: bool) -> tuple[Any, ...]:
     origin = update.origin
     return (
         update.version,
@@ -135,13 +140,13 @@ def _row(update: TwinUpdate) -> tuple[Any, ...]:
         time_text(origin.block_time_us or None),  # a proven read has none for a withheld update
         time_text(origin.observed_at_us),
         ",".join(origin.authors),
-        _summary(update),
+        _summary(update, full),
     )
 
 
-def _summary(update: TwinUpdate) -> str:
+def _summary(update: TwinUpdate, full: bool) -> str:
     partly = update.withheld and update.kind
-    return operation_text(update.operation) + (" (partly withheld)" if partly else "")
+    return operations_text([update.operation], full=full) + (" (partly withheld)" if partly else "")
 
 
 @click.command(
@@ -203,6 +208,7 @@ twinledger twin watch --prefix pump- --after 12:0 --limit 100 --json --devnet D
     help="Begin after this position (an update's cursor) instead of now.",
 )
 @click.option("--limit", type=click.IntRange(min=1), help="Stop after this many updates.")
+@full_option
 @json_option
 @connection_options
 def watch(
@@ -210,6 +216,7 @@ def watch(
     prefix: str,
     after: str | None,
     limit: int | None,
+    full: bool,
     as_json: bool,
     connection: Connection,
 ) -> None:
@@ -224,7 +231,7 @@ def watch(
         count = 0
         async with aclosing(ledger.watch(*twin_ids, prefix=prefix, after=cursor)) as updates:
             async for update in updates:
-                _print_update(update, as_json)
+                _print_update(update, as_json, full)
                 count += 1
                 if count == limit:
                     return
@@ -232,10 +239,10 @@ def watch(
     connection.run(work)
 
 
-def _print_update(update: TwinUpdate, as_json: bool) -> None:
+def _print_update(update: TwinUpdate, as_json: bool, full: bool) -> None:
     if as_json:
         print_json_line(update)
         return
     authors = ",".join(update.origin.authors)
-    summary = _summary(update)
+    summary = _summary(update, full)
     click.echo(f"{update.cursor}  {update.twin_id}  v{update.version}  {authors}  {summary}")
