@@ -54,6 +54,11 @@ def print_warnings(warnings: Iterable[str]) -> None:
         click.echo(f"Warning: {warning}", err=True)
 
 
+def warnings_json(warnings: Sequence[str]) -> dict[str, Any]:
+    """Returns the entry that warnings add to a JSON object; none if there are no warnings."""
+    return {"warnings": list(warnings)} if warnings else {}
+
+
 def time_text(time_us: int | None) -> str | None:
     """Formats microseconds since 1970 for a person."""
     return None if time_us is None else rendering.time_text(time_us)

@@ -4,13 +4,12 @@ import json
 from collections.abc import Iterable
 from typing import Any, Final
 
-from twinledger.proofs.wording.operations import describe
-
 from twinledger.cli.shell.output import COLUMN_WIDTH_MAX
 from twinledger.client import Operation, PropertyValue
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import printable
-from twinledger.v1 import operation_pb2
+from twinledger.proofs.wording.operations import describe
+from twinledger.v1 import access_pb2
 
 _SUMMARY_LENGTH_MAX: Final = 300
 _TERSE: Final = frozenset({"create", "update", "relate", "unrelate", "retire"})
@@ -79,9 +78,9 @@ def _restricts_reading(operation: Operation) -> bool:
     match operation.WhichOneof("kind"):
         case "put_access_rule":
             rule = operation.put_access_rule.rule
-            ends = rule.effect == operation_pb2.EFFECT_REVOKE or rule.HasField("expires_at_us")
-            return ends and operation_pb2.PERMISSION_READ in rule.permissions
+            ends = rule.effect == access_pb2.EFFECT_REVOKE or rule.HasField("expires_at_us")
+            return ends and access_pb2.PERMISSION_READ in rule.permissions
         case "delete_access_rule":  # it does not name the permissions that the grant had
-            return operation.delete_access_rule.effect == operation_pb2.EFFECT_GRANT
+            return operation.delete_access_rule.effect == access_pb2.EFFECT_GRANT
         case kind:
             return kind == "transfer_twin"  # the default rules leave the former owner

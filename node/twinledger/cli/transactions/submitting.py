@@ -12,7 +12,7 @@ from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColum
 from twinledger.cli.shell.advice import completed, next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.output import print_json, print_json_line, print_warnings
+from twinledger.cli.shell.output import print_json, print_json_line, print_warnings, warnings_json
 from twinledger.cli.shell.proving import print_proof, save_proof
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.client import (
@@ -92,7 +92,7 @@ class Report:
                     "stage": outcome.status.stage if outcome.status else None,
                     "receipt": outcome.status.receipt if outcome.status else None,
                     "error": error_json(error) if error else None,
-                    "warnings": warnings,
+                    **warnings_json(warnings),
                 }
             )
         elif error is not None:
@@ -188,7 +188,7 @@ def submit_with_receipt(
                 "file": out,
                 "bytes": len(proof.raw),
                 "proof": proof.proven.as_json(),
-                "warnings": warnings,
+                **warnings_json(warnings),
             }
         )
     else:

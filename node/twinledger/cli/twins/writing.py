@@ -11,7 +11,7 @@ from twinledger.cli.shell.arguments import amounts, assignments, time_of
 from twinledger.cli.shell.connection import Connection, authors_of, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
-from twinledger.cli.shell.output import print_json, print_warnings
+from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.client import Operation, operations
 
@@ -48,7 +48,7 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
         receipt = connection.run(lambda ledger: ledger.submit(operation, authors=authors))
         warnings = read_warnings([operation])
         if as_json:
-            print_json(receipt.to_json() | {"warnings": warnings})
+            print_json(receipt.to_json() | warnings_json(warnings))
             return
         for event in receipt.events:
             click.echo(f"{event.kind} {event.subject}, version {event.version}")
