@@ -69,7 +69,7 @@ def test_a_page_works_in_an_empty_folder(page: Path, tmp_path: Path) -> None:
     blocks = blocks_of(page)
     with terminal_in(tmp_path) as terminal:
         terminal.type(blocks)
-        if any(block.section == PRACTICE for block in blocks) and page.name != "replace.md":
+        if any(block.section == PRACTICE for block in blocks):
             # A page repairs whatever it breaks: all nodes are up and agree.
             asyncio.run(same_head(Layout.load(tmp_path / "D")))
 

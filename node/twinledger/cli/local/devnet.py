@@ -169,9 +169,12 @@ def kill(name: str, folder: Path, as_json: bool) -> None:
 
     Name the node, or say `leader` for the one that currently puts changes in order.
     """
-    node = asyncio.run(Devnet.open(folder).kill(name))
+    net = Devnet.open(folder)
+    node = asyncio.run(net.kill(name))
     if as_json:
         print_json({"killed": node.name})
+    elif node in net.layout.retired:
+        click.echo(f"Killed {node.name}, which is retired.")
     else:
         restart = next_command(Step.RESTART_DEVNET_NODE, node=node.name)
         click.echo(f"Killed {node.name}. Next: {restart}")
