@@ -322,9 +322,10 @@ def _all_follow_one_leader(views: Sequence[NodeView]) -> bool:
 def _avoid_former_nodes(layout: Layout, state: ConsortiumState) -> None:
     """Keeps clients from asking first a node that has left: it would answer with old data."""
     previous = profile = layout.profile
-    if profile.insecure:  # nothing is authenticated, so there is no certified head to wait for
-        profile = profile.with_nodes(state.trusted_nodes, state.height)
     on_ledger = {node.node_id for _, node in state.consortium.nodes}
+    # Without encryption, or without a node left to ask, no certified head can update the profile.
+    if profile.insecure or on_ledger.isdisjoint(node.node_id for node in profile.nodes):
+        profile = profile.with_nodes(state.trusted_nodes, state.height)
     usable = [node.node_id for node in profile.nodes if node.node_id in on_ledger]
     if usable and previous.first_node not in ("", *usable):
         profile = replace(profile, first_node=usable[0])

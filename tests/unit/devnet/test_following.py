@@ -9,9 +9,10 @@ from twinledger.client import Code, LedgerError
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import Consortium
+from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.following import as_on_ledger, with_node
-from twinledger.devnet.layout import Layout
+from twinledger.devnet.layout import Layout, profile_path
 from twinledger.devnet.status import NodeView
 
 
@@ -62,6 +63,15 @@ def test_a_new_node_is_not_retired_by_nodes_that_have_not_seen_its_admission(lay
 def test_the_next_member_signs_once_the_first_is_removed(layout, founded):
     after = followed(layout, (without(founded, "utility", leaving=True), 9))
     assert after.identity().name == "maintenance/admin"
+
+
+def test_a_profile_that_knows_only_former_nodes_gets_the_current_ones(layout, founded):
+    former = replace(layout.profile.nodes[0], node_id="utility-0")
+    replace(layout.profile, nodes=(former,), first_node="utility-0").save(profile_path(layout.path))
+    state = ConsortiumState(founded, None, 9)
+    Devnet(layout).follow([NodeView(node, Path(), 1, None, state=state) for node in layout.nodes])
+    assert layout.profile.nodes == state.trusted_nodes
+    assert layout.profile.first_node in [node.name for node in layout.nodes]
 
 
 def test_a_node_of_another_chain_is_not_added(layout):
