@@ -67,7 +67,7 @@ class ReadHeights:
         except ReadsFull as error:
             raise _retryable(Code.OVERLOADED, str(error)) from error
         except ConsensusError as error:
-            raise _retryable(Code.NO_LEADER, str(error)) from error
+            raise _retryable(Code.NO_LEADER, "this node knows of none") from error
         except TimeoutError:
             height = None
         finally:

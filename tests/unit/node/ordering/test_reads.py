@@ -6,7 +6,7 @@ from typing import Any
 
 from tests.unit.client.looped import looped, until
 from tests.unit.ledger.refusals import refused
-from twinledger.consensus import Index, ReadsFull
+from twinledger.consensus import Index, NotLeader, ReadsFull
 from twinledger.ledger.errors import Code
 from twinledger.node.ordering.reads import ReadHeights
 
@@ -28,6 +28,16 @@ async def test_reads_that_arrive_while_a_request_is_under_way_share_the_next_one
     reads.answered(asked[1], Index(9))
     assert await asyncio.gather(*later) == [9] * 10
     assert len(asked) == 2
+
+
+@looped
+async def test_a_read_without_a_leader_says_that_none_is_known() -> None:
+    def read_index(_context: bytes) -> None:
+        raise NotLeader(None)
+
+    replica: Any = SimpleNamespace(read_index=read_index, leadership=None)
+    with refused(Code.NO_LEADER, "this node knows of none"):
+        await ReadHeights(replica).height()
 
 
 @looped
