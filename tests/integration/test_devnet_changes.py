@@ -126,6 +126,7 @@ def test_a_member_joins_and_the_first_is_removed_while_its_node_is_down() -> Non
     assert up["retired"] == [{"name": "utility-1", "member": "utility", "pid": None}]
     assert "retired" in printed("devnet", "status")
     with by_hand("D/nodes/utility-1"):
+        until(lambda: answer("devnet", "status")["retired"][0]["pid"])
         assert printed("devnet", "kill", "utility-1") == "Killed utility-1, which is retired.\n"
     assert answer("devnet", "restart", "--rolling")["restarted"] == names(up["nodes"])
     answer("twin", "set", "pump-7", "flow=2.5")
