@@ -315,7 +315,7 @@ def test_the_key_of_a_rotation_that_a_block_rejected_is_deleted() -> None:
     with simulated() as world:
         world.check()
         new, profile = world.folder / "new.key", world.profile("utility")
-        with pytest.raises(AssertionError, match=r"block \d+, transaction 0"):
+        with pytest.raises(AssertionError, match=r"IDENTITY_NOT_FOUND.*utility/none"):
             world.command("identity", "rotate", "utility/none", "--out", new, "--profile", profile)
         assert not new.exists()
 
