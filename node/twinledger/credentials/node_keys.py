@@ -26,6 +26,7 @@ from twinledger.credentials.key_files import (
     stored_signing_key,
     write_key,
 )
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose, StoredKey
 from twinledger.ledger.keys import MessageSigner, SigningKey
@@ -223,7 +224,7 @@ def _signing_files(folder: Path, name: str) -> list[Path]:
     replacements = [path for path in folder.glob(f"{stem}.*.key") if path.name != name]
     replacements.sort(key=lambda path: path.stat().st_mtime_ns)
     original = folder / name
-    return [original, *replacements] if original.exists() or not replacements else replacements
+    return [original, *replacements] if paths.exists(original) or not replacements else replacements
 
 
 def _file_of(folder: Path, name: str, public_key: bytes) -> Path | None:

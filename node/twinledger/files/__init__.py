@@ -4,5 +4,5 @@ All code that creates or replaces a small file goes through this package. It kno
 the content of a file.
 
 Read in this order: ``durable`` (the writing and syncing; raises OSError), then ``user_files`` (the
-same for files that a user names; raises LedgerError).
+same for files that a user names; raises LedgerError), and ``paths`` (whether a file is there).
 """

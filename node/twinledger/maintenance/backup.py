@@ -14,6 +14,7 @@ from typing import Final
 
 from twinledger.consensus import Entry, Index, NodeId, Persist
 from twinledger.consortium.files.genesis import Genesis
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import excerpt, is_name
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid, check_follows
@@ -94,7 +95,7 @@ def restore_backup(
         genesis = (backup / "genesis.json").read_bytes()
     except OSError as error:
         raise backup_invalid(f"{backup} holds no genesis.json") from error
-    if not (backup / "blocks").is_dir():
+    if not paths.is_dir(backup / "blocks"):
         raise backup_invalid(f"{backup} has a genesis.json, but no folder of blocks")
     if not is_name(node_id):
         raise LedgerError(Code.CONFIG_INVALID, f"{excerpt(node_id)} is not a valid node id")

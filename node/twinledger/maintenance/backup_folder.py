@@ -16,6 +16,7 @@ from typing import Final
 
 from twinledger.consensus import Entry, entry_hash
 from twinledger.consortium.files.genesis import chain_id
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import as_storage_failure
@@ -79,11 +80,15 @@ class BackupFolder:
         """
         with as_storage_failure(f"make the folder {self.path}"):
             # `blocks` is created first, so every backup has it; a node's folder does not.
-            if self.path.exists() and not self._blocks.is_dir() and any(self.path.iterdir()):
+            if (
+                paths.exists(self.path)
+                and not paths.is_dir(self._blocks)
+                and any(self.path.iterdir())
+            ):
                 raise backup_invalid(f"{self.path} holds something other than a backup")
             self._blocks.mkdir(parents=True, exist_ok=True)
             genesis_file = self.path / "genesis.json"
-            if not genesis_file.exists():
+            if not paths.exists(genesis_file):
                 write_durably(genesis_file, genesis)
             elif chain_id(genesis_file.read_bytes()) != chain_id(genesis):
                 raise backup_invalid(f"{self.path} is of another chain")

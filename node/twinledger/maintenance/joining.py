@@ -11,6 +11,7 @@ from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFi
 from twinledger.consortium.members import Admin, Member
 from twinledger.credentials.certificates import check as check_certificate
 from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
+from twinledger.files import paths
 from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -77,7 +78,7 @@ def make_join(
         LedgerError: BAD_REQUEST; CONFIG_INVALID if the folder already holds a join file or keys.
     """
     new.check()
-    if (folder / JOIN_FILE).exists():
+    if paths.exists(folder / JOIN_FILE):
         raise LedgerError(Code.CONFIG_INVALID, f"{folder / JOIN_FILE} exists")
     if any((folder / "keys").glob("*.key")):
         detail = f"{folder} holds keys without a join file: name another folder"

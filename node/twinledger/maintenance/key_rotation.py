@@ -22,6 +22,7 @@ from twinledger.credentials.node_keys import (
     public_transports,
     transport_files,
 )
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose
 from twinledger.ledger.key_proof import prove_key
@@ -253,7 +254,7 @@ def rotate_signing(
     """
     folder = settings.keys.folder
     next_signer = NextSigner(settings.node.data_dir / "head.next")
-    if not settings.node.data_dir.is_dir():
+    if not paths.is_dir(settings.node.data_dir):
         raise LedgerError(Code.CONFIG_INVALID, f"{settings.node.data_dir} holds no data")
     record = _record_of(connection, settings.node.id)
     passphrase = _current_passphrase(folder, ask)
@@ -310,7 +311,7 @@ def _await_in_use(settings: Configuration, next_signer: NextSigner) -> bool | No
     deadline = time.monotonic() + _IN_USE_SECONDS
     certificates = public_transports(settings.keys.folder)
     answered_at = time.monotonic()
-    while next_signer.path.exists():
+    while paths.exists(next_signer.path):
         if (
             settings.transport.insecure
             or probe(settings.listen.client, certificates, None).answered

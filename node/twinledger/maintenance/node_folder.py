@@ -11,7 +11,7 @@ from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports
-from twinledger.files import durable
+from twinledger.files import durable, paths
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
@@ -74,7 +74,7 @@ def new_config(folder: Path) -> Path:
         LedgerError: CONFIG_INVALID, when the folder holds a node.
     """
     config = folder / "node.toml"
-    if config.exists():
+    if paths.exists(config):
         raise LedgerError(Code.CONFIG_INVALID, f"{config} exists: this folder holds a node")
     return config
 

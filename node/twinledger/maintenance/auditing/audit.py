@@ -17,6 +17,7 @@ from typing import Final, TypeVar
 
 from twinledger.consensus import Entry
 from twinledger.consortium.files.genesis import Genesis
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.comparison import differences
 from twinledger.maintenance.auditing.findings import Finding, Findings, Report
@@ -148,7 +149,9 @@ class _Audit:
         if log is None:
             return None
         chain = (
-            self._open_store("chain", REBUILD_CHAIN) if (self.folder / "chain").exists() else None
+            self._open_store("chain", REBUILD_CHAIN)
+            if paths.exists(self.folder / "chain")
+            else None
         )
         try:
             begun = chain is not None and _has_records(chain)
@@ -284,7 +287,7 @@ class _Audit:
                     self.findings.add(finding)
         for finding in mark_faults(self.folder / "head.mark", chain, chain_id):
             self.findings.add(finding)
-        if not (self.folder / "heads").exists():
+        if not paths.exists(self.folder / "heads"):
             return
         book = self._open_store("heads", MOVE_HEADS)
         if book is None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from twinledger.files import paths
 from twinledger.maintenance.auditing.heads import name_head_record
 from twinledger.storage.chain.record_names import name_record
 from twinledger.storage.disk.database import Database, View
@@ -82,7 +83,7 @@ def damages(folder: Path, opened: Path) -> Iterator[Damage]:
                 yield Damage(f"{store.name}/{pattern}", "a byte flipped", flip)
     yield from _of_a_snapshot(folder)
     for path in sorted(opened.iterdir()):
-        if path.is_file() and path.stat().st_size and path.name not in _NO_DATA:
+        if paths.is_file(path) and path.stat().st_size and path.name not in _NO_DATA:
             yield _file_damage(path.name)
 
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import plyvel
 
+from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure, damaged, os_failure
@@ -216,7 +217,7 @@ class Database(View):
 def folder_exists(path: Path) -> bool:
     """Returns whether a store's folder exists, or raises StorageFailure."""
     try:
-        return path.exists()
+        return paths.exists(path)
     except OSError as error:
         raise os_failure(f"look at the folder '{path.name}'", error) from error
 

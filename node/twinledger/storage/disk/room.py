@@ -13,6 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.storage.disk.failure import os_failure
 
@@ -64,7 +65,7 @@ class DiskRoom:
     @property
     def missing_bytes(self) -> int:
         """The bytes of the reserve that are not allocated now."""
-        held = self._reserve.stat().st_size if self._reserve.exists() else 0
+        held = self._reserve.stat().st_size if paths.exists(self._reserve) else 0
         return max(0, self._reserve_bytes - held)
 
     def prepare_opening(self) -> None:

@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.durable_file import share_file
 from twinledger.storage.disk.failure import as_storage_failure, os_failure
@@ -31,7 +32,7 @@ def held(folder: Path) -> Iterator[None]:
         LedgerError: DATA_IN_USE, if a node runs there; CONFIG_INVALID, if it is no data folder.
         StorageFailure: the disk failed or is full.
     """
-    if not (folder / "log").is_dir():
+    if not paths.is_dir(folder / "log"):
         raise LedgerError(Code.CONFIG_INVALID, f"{folder} is no node's data folder")
     try:
         lock = os.open(folder / "lock", os.O_RDONLY)
@@ -112,9 +113,9 @@ def copy_folder(source: Path, target: Path) -> None:
     with as_storage_failure(f"copy {source.name}"):
         target.mkdir()
         for path in sorted(source.iterdir()):
-            if path.is_dir():
+            if paths.is_dir(path):
                 copy_folder(path, target / path.name)
             elif path.suffix == ".ldb" or is_chunk(path):
                 share_file(path, target / path.name)
-            elif path.is_file() and path.name not in _LEFT_OUT:
+            elif paths.is_file(path) and path.name not in _LEFT_OUT:
                 shutil.copyfile(path, target / path.name)

@@ -30,6 +30,7 @@ from typing import Self
 
 from twinledger.consensus import Index, NodeId
 from twinledger.consortium.files.genesis import Genesis, chain_id
+from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.chain.store import KEPT_HEIGHTS, ChainStore
@@ -157,7 +158,7 @@ class DataFolder:
                 DATA_DAMAGED.
             StorageFailure: the disk failed or is full.
         """
-        if not path.is_dir() or not any(path.iterdir()):
+        if not paths.is_dir(path) or not any(path.iterdir()):
             detail = (
                 f"{path} holds no data. 'node init' makes it for a node that never ran; one that "
                 "lost its data is replaced, with a new id (docs/operations/replace.md)"
@@ -285,7 +286,7 @@ class DataFolder:
 
 def _make_directory(path: Path) -> None:
     """Creates the directory and its missing parents durably."""
-    missing = [folder for folder in (path, *path.parents) if not folder.exists()]
+    missing = [folder for folder in (path, *path.parents) if not paths.exists(folder)]
     with as_storage_failure(f"make the folder {path}"):
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         for folder in missing:
@@ -305,9 +306,9 @@ def _is_half_created(path: Path) -> bool:
     """
     boot = path / "boot"
     return (
-        (path / "genesis.json").is_file()
-        and not (path / "folder").exists()
-        and (not boot.exists() or boot.read_bytes() == encode_boot(0))
+        paths.is_file(path / "genesis.json")
+        and not paths.exists(path / "folder")
+        and (not paths.exists(boot) or boot.read_bytes() == encode_boot(0))
     )
 
 

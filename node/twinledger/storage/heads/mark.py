@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Self
 
+from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.heads.checkpoint import Checkpoint
@@ -101,7 +102,7 @@ class HeadMark:
             LedgerError: DATA_DAMAGED.
             StorageFailure: the disk failed or is full.
         """
-        if not path.exists():
+        if not paths.exists(path):
             return None
         try:
             return cls(TwoSlots.open(path, _FIELDS.size))
@@ -165,7 +166,7 @@ class NextSigner:
         Raises:
             StorageFailure: the disk failed or is full.
         """
-        if not self.path.exists() or self.path.read_bytes() != key.hex().encode():
+        if not paths.exists(self.path) or self.path.read_bytes() != key.hex().encode():
             return
         if mark.mark.size and mark.mark.key != key:
             mark.hand_over(key)

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.durable_file import share_file, write_durably
@@ -110,7 +111,7 @@ class SnapshotFiles:
 
     def has(self, number: int) -> bool:
         """Returns whether a chunk is there."""
-        return (self.path / _name(number)).exists()
+        return paths.exists(self.path / _name(number))
 
     @property
     def missing(self) -> tuple[int, ...]:
@@ -254,7 +255,7 @@ class SnapshotFolder:
 
     def is_damaged(self, manifest: Manifest) -> bool:
         """Returns whether a complete snapshot is marked as having a damaged chunk."""
-        return (self._path_of(manifest) / _DAMAGED).exists()
+        return paths.exists(self._path_of(manifest) / _DAMAGED)
 
     def start_writing(self) -> SnapshotWriter:
         """Begins to write a snapshot.
@@ -291,7 +292,7 @@ class SnapshotFolder:
         """
         path = self._path / "incoming" / manifest_id(manifest_bytes).hex()
         files = SnapshotFiles(path, Manifest.decode(manifest_bytes))
-        if not (path / _MANIFEST).exists():
+        if not paths.exists(path / _MANIFEST):
             _make(path)
             others = [other for other in path.parent.iterdir() if other != path]
             for other in (*self.whole(), *others):
@@ -305,7 +306,7 @@ class SnapshotFolder:
     def begun(self, snapshot_id: bytes) -> SnapshotFiles | None:
         """Returns a partly fetched snapshot, or None if its manifest was not fetched."""
         path = self._path / "incoming" / snapshot_id.hex()
-        return SnapshotFiles.open(path) if (path / _MANIFEST).exists() else None
+        return SnapshotFiles.open(path) if paths.exists(path / _MANIFEST) else None
 
     def adopt(self, snapshot: SnapshotFiles) -> SnapshotFiles:
         """Adds a complete snapshot to those that are served, and deletes old and damaged ones.
@@ -317,12 +318,12 @@ class SnapshotFolder:
         with as_storage_failure("keep a snapshot"):
             if self.is_damaged(snapshot.manifest):
                 shutil.rmtree(path)
-            if not path.exists():
+            if not paths.exists(path):
                 snapshot.path.rename(path)
                 sync_directory(self._path)
             whole = self.whole()
             for old in whole:
-                if old in whole[:-KEPT] or (old / _DAMAGED).exists():
+                if old in whole[:-KEPT] or paths.exists(old / _DAMAGED):
                     shutil.rmtree(old)
         return SnapshotFiles(path, snapshot.manifest)
 
@@ -339,7 +340,7 @@ class SnapshotFolder:
 
     def whole(self) -> list[Path]:
         """Returns the folders of the complete snapshots, heights ascending."""
-        return sorted(path for path in self._path.glob("[0-9]*-*") if path.is_dir())
+        return sorted(path for path in self._path.glob("[0-9]*-*") if paths.is_dir(path))
 
 
 def is_chunk(path: Path) -> bool:

@@ -15,6 +15,7 @@ from typing import Final
 from twinledger.consensus import Index, Term
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.execution.step import genesis_block
+from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.disk.durable_file import write_durably
@@ -111,7 +112,7 @@ def swap_chain(folder: Path) -> None:
         StorageFailure: the disk failed or is full.
     """
     fresh, chain = folder / _NEW, folder / "chain"
-    if not fresh.exists():
+    if not paths.exists(fresh):
         return
     with as_storage_failure("put the new chain in its place"):
         shutil.rmtree(chain, ignore_errors=True)
