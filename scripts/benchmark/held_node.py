@@ -54,30 +54,24 @@ def _name(handle: Handle) -> str:
     return owner.get_name() if isinstance(owner, asyncio.Task) else str(callback)[:100]
 
 
-class _Measured(asyncio.DefaultEventLoopPolicy):
-    """Makes loops that are measured; asyncio has no hook for callbacks."""
+def _measured_loop(output: TextIO) -> asyncio.AbstractEventLoop:
+    """Makes a loop that is measured; asyncio has no hook for callbacks."""
+    meter, run_callback = Meter(output), Handle._run  # noqa: SLF001
 
-    def __init__(self, output: TextIO) -> None:
-        super().__init__()
-        self._output = output
+    def run_measured(handle: Handle) -> None:
+        # CPU time, so that other work on the machine is not charged to this callback.
+        began_s = time.thread_time()
+        try:
+            run_callback(handle)
+        finally:
+            meter.note(handle, time.thread_time() - began_s)
 
-    def new_event_loop(self) -> asyncio.AbstractEventLoop:
-        meter, run_callback = Meter(self._output), Handle._run  # noqa: SLF001
-
-        def run_measured(handle: Handle) -> None:
-            # CPU time, so that other work on the machine is not charged to this callback.
-            began_s = time.thread_time()
-            try:
-                run_callback(handle)
-            finally:
-                meter.note(handle, time.thread_time() - began_s)
-
-        Handle._run = run_measured  # type: ignore[method-assign, assignment] # noqa: SLF001
-        return asyncio.SelectorEventLoop(meter)
+    Handle._run = run_measured  # type: ignore[method-assign, assignment] # noqa: SLF001
+    return asyncio.SelectorEventLoop(meter)
 
 
 if __name__ == "__main__":
     config = Path(sys.argv[sys.argv.index("--config") + 1])
     with config.with_name(TURNS).open("a", buffering=1, encoding="utf-8") as turns:
-        asyncio.set_event_loop_policy(_Measured(turns))
+        asyncio.events.new_event_loop = lambda: _measured_loop(turns)  # what asyncio.run calls
         sys.exit(run(config))

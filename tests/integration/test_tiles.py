@@ -252,6 +252,6 @@ def test_a_listener_limits_its_connections_and_accepts_new_ones_when_some_close(
     kept[0].close()
     clients.append(dial())
     kept.append(accept(listener))
-    assert listener.open_connections == 2
+    assert len(listener.connections) == 2
     for each in (*clients, *kept, listener):
         each.close()

@@ -1,5 +1,8 @@
 """Opens all gRPC channels of the SDK, and so decides which certificate a channel trusts."""
 
+import ctypes
+import os
+import ssl
 from dataclasses import dataclass
 from urllib.parse import quote
 
@@ -19,6 +22,8 @@ CONNECT_MS = 5_000
 """The timeout of one connection attempt. TCP, TLS and HTTP/2 take three round trips, more if a
 packet is lost, so one second is too short from a round trip of 300 ms on. A machine without
 power never answers, so only a new attempt can reach it again."""
+
+_MFD_CLOEXEC = 1
 
 _OPTIONS = (
     ("grpc.max_receive_message_length", ANSWER_BYTES_MAX),
@@ -45,6 +50,19 @@ class Credential:
 
     certificate: bytes
     key: bytes
+
+    def load_into(self, context: ssl.SSLContext) -> None:
+        """Makes a context of the ssl module present this credential."""
+        # That module loads keys only from files, and a sealed key must not reach a disk, so the
+        # file is in memory. The Pythons of conda have no os.memfd_create.
+        file = ctypes.CDLL(None, use_errno=True).memfd_create(b"transport", _MFD_CLOEXEC)
+        if file < 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        try:
+            os.write(file, self.key + b"\n" + to_pem(self.certificate))
+            context.load_cert_chain(f"/proc/self/fd/{file}")
+        finally:
+            os.close(file)
 
 
 def open_channel(

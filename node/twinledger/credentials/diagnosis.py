@@ -5,7 +5,6 @@ certificate that the other side presents. It trusts nothing and sends only a han
 """
 
 import asyncio
-import os
 import socket
 import ssl
 from collections.abc import Callable, Sequence
@@ -13,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.credentials.certificates import host_names, to_pem
+from twinledger.credentials.certificates import host_names
 from twinledger.credentials.channels import Credential
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -105,13 +104,7 @@ def _context(own: Credential | None) -> ssl.SSLContext:
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.set_alpn_protocols(["h2"])
     if own is not None:
-        # The ssl module loads keys only from files, and a private key must not reach a disk.
-        memory = os.memfd_create("transport")
-        try:
-            os.write(memory, own.key + to_pem(own.certificate))
-            context.load_cert_chain(f"/proc/self/fd/{memory}")
-        finally:
-            os.close(memory)
+        own.load_into(context)
     return context
 
 

@@ -12,6 +12,7 @@ import itertools
 import json
 import os
 import signal
+import subprocess
 import sys
 import time
 from collections.abc import Sequence
@@ -192,19 +193,19 @@ class NodeProcess:
         running = self.pid
         if running is not None:
             raise LedgerError(Code.DATA_IN_USE, f"{self.folder.name} runs as process {running}")
-        command = [sys.executable, *program]
-        pid = os.posix_spawn(
-            sys.executable,
-            [*command, "--config", str(self.config)],
-            _environment(),
-            file_actions=[
-                (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),
-                (os.POSIX_SPAWN_OPEN, 1, self.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644),
-                (os.POSIX_SPAWN_DUP2, 1, 2),
-            ],
-            # Its own session, so that Ctrl-C at the terminal reaches the devnet and not the node.
-            setsid=True,
-        )
+        # Not os.posix_spawn: on the Pythons of conda it cannot begin a session.
+        with self.log.open("ab") as log:
+            child = subprocess.Popen(  # noqa: S603 - this Python, with our own arguments
+                [sys.executable, *program, "--config", self.config],
+                env=_environment(),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                # So that Ctrl-C at the terminal reaches the devnet and not the node.
+                start_new_session=True,
+            )
+        # The node outlives `child`, which would warn of that; `_reap` waits for it instead.
+        pid, child.returncode = child.pid, 0
         content = {"pid": pid, "started": _start_of(pid)}
         self._pid_file.write_text(json.dumps(content) + "\n", encoding="utf-8")
         return pid

@@ -355,9 +355,12 @@ def _container_from_json(content: Any, path: str, depth_left: int) -> CanonicalV
 
 def _from_base64(text: str, path: str) -> bytes:
     try:
-        return base64.b64decode(text, validate=True)
+        raw = base64.b64decode(text, validate=True)
     except ValueError as error:
         refuse(path, f"$bytes is not base64: {error}", Code.BAD_VALUE)
+    if len(base64.b64encode(raw)) != len(text):  # only newer Pythons notice this themselves
+        refuse(path, "$bytes is not base64: it has too much padding", Code.BAD_VALUE)
+    return raw
 
 
 def join(path: str, key: str) -> str:

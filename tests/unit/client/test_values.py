@@ -111,6 +111,7 @@ def test_json_is_read_strictly(text: str, code: Code) -> None:
     "content",
     [
         {"$bytes": "not base64!"},
+        {"$bytes": "QUJD="},
         {"$bytes": 5},
         {"$bytes": "aGk=", "more": 1},
         {"$time_us": 1.5},

@@ -122,12 +122,13 @@ class ReaderThreads:
 
             reading = asyncio.get_running_loop().run_in_executor(self._threads, read)
             try:
-                return await asyncio.shield(reading)
+                await asyncio.wait([reading])  # `shield` logs what it raises after a cancellation
             except asyncio.CancelledError:
                 left.set()
                 await asyncio.wait([reading])  # the thread counts for this caller until it ends
                 reading.exception()  # or asyncio would log an exception that was never retrieved
                 raise
+            return reading.result()
 
 
 def serialized(answer: Message) -> bytes:

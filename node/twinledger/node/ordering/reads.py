@@ -41,7 +41,9 @@ class ReadHeights:
             self._next = asyncio.create_task(self._ask())
             # Retrieve the exception, because all callers may have gone away.
             self._next.add_done_callback(lambda task: task.cancelled() or task.exception())
-        return await asyncio.shield(self._next)
+        asking = self._next
+        await asyncio.wait([asking])  # `shield` logs what it raises after a cancellation
+        return asking.result()
 
     def answered(self, context: bytes, index: Index | None) -> None:
         """Called with the core's answer; `index` is None if the read was aborted."""

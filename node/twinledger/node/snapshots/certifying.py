@@ -176,11 +176,12 @@ async def _checked(
         asyncio.to_thread(heads.certificate, changes, newest, recovery)
     )
     try:
-        return await asyncio.shield(checking)
+        await asyncio.wait([checking])  # `shield` logs what it raises after a cancellation
     except asyncio.CancelledError:
         await asyncio.wait([checking])
         checking.exception()  # asyncio logs a traceback for an exception that nobody retrieved
         raise
+    return checking.result()
 
 
 async def _certificates(peer: Peer, hello: PeerHello) -> tuple[list[bytes], bytes, bytes]:

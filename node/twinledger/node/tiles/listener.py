@@ -5,6 +5,7 @@ not use up the node's file descriptors.
 """
 
 import socket
+from contextlib import suppress
 from typing import Any, Final
 
 from twinledger.ledger.errors import Code, LedgerError
@@ -13,22 +14,29 @@ _BACKLOG: Final = 64
 
 
 class Listener(socket.socket):
-    """A listening socket that counts its open connections."""
+    """A listening socket that knows its open connections."""
 
     def __init__(self, family: int, most: int) -> None:
         """Allows `most` connections to be open at once."""
         super().__init__(family, socket.SOCK_STREAM)
         self.most = most
-        self.open_connections = 0
+        self.connections: set[socket.socket] = set()
 
     def accept(self) -> tuple[socket.socket, Any]:
         """Accepts a connection. Beyond the limit, closes it and raises BlockingIOError."""
         connection, address = super().accept()
-        if self.open_connections >= self.most:
+        if len(self.connections) >= self.most:
             connection.close()
             raise BlockingIOError
-        self.open_connections += 1
-        return _Counted(connection, self), address
+        counted = _Counted(connection, self)
+        self.connections.add(counted)
+        return counted, address
+
+    def disconnect_all(self) -> None:
+        """Ends every connection, so that whoever reads or writes it notices and closes it."""
+        for connection in self.connections:
+            with suppress(OSError):  # the client has disconnected already
+                connection.shutdown(socket.SHUT_RDWR)
 
 
 class _Counted(socket.socket):
@@ -36,14 +44,12 @@ class _Counted(socket.socket):
 
     def __init__(self, accepted: socket.socket, listener: Listener) -> None:
         super().__init__(accepted.family, accepted.type, accepted.proto, fileno=accepted.detach())
-        self._listener: Listener | None = listener
+        self._listener = listener
 
     def close(self) -> None:
         """Closes the connection. Closing twice is harmless."""
         super().close()
-        listener, self._listener = self._listener, None
-        if listener is not None:
-            listener.open_connections -= 1
+        self._listener.connections.discard(self)
 
 
 def listen(address: str, most: int) -> Listener:

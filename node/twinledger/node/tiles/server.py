@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-import os
 import ssl
 from collections.abc import Callable, Sequence
 from typing import Any, Final
@@ -10,7 +9,6 @@ from typing import Any, Final
 from hypercorn.asyncio import serve
 from hypercorn.config import Config, Sockets
 
-from twinledger.credentials.certificates import to_pem
 from twinledger.credentials.channels import Credential
 from twinledger.node.calls.authentication import Authenticator
 from twinledger.node.tiles.answers import Tiles
@@ -67,6 +65,10 @@ class TileServer:
             await asyncio.shield(serving)
         finally:
             stop.set()
+            # From Python 3.12 on the server waits for every connection before its own grace period
+            # begins, so one client that does not read could keep the node from stopping.
+            await asyncio.wait([serving], timeout=_GRACE_S)
+            listener.disconnect_all()
             await serving
 
     def close(self) -> None:
@@ -128,11 +130,5 @@ def _context(credential: Credential) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols(["http/1.1"])
-    # Python loads keys only from files. Use one in memory: a sealed key must not reach a disk.
-    memory_file = os.memfd_create("transport")
-    try:
-        os.write(memory_file, credential.key + b"\n" + to_pem(credential.certificate))
-        context.load_cert_chain(f"/proc/self/fd/{memory_file}")
-    finally:
-        os.close(memory_file)
+    credential.load_into(context)
     return context
