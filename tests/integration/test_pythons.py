@@ -110,7 +110,11 @@ def test_nodes_on_different_pythons_certify_one_history(tmp_path: Path) -> None:
 async def write_and_compare(devnet: Devnet) -> None:
     layout, accounts = devnet.layout, Accounts()
     # Unicode 15 and 16 added the last two characters, so the Pythons classify them differently.
-    values = {"flow": 0.1, "tiny": 5e-324, "note": "\u00df \U0001e4d0 \U00010d40"}
+    values: dict[str, float | str] = {
+        "flow": 0.1,
+        "tiny": 5e-324,
+        "note": "\u00df \U0001e4d0 \U00010d40",
+    }
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
         async with load(ledger, accounts, 4):
             await ledger.twins.create("pump-7", set=values)
