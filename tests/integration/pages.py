@@ -9,7 +9,7 @@ A page is typed from top to bottom into one shell, in an empty folder. Every com
 | the same with `await` outside a function | is run in place of the line `...` of a program above |
 | a block without a language | was printed by the last block that was typed or run |
 | a block of `text`, `toml`, `ini` or `json` | a file's content or an illustration; is skipped |
-| `[words](page.md#heading "do this first")` | the blocks of that section are typed here |
+| `[words](page.md#heading "do this first")` | the blocks of that section are typed here, once |
 
 Promised lines must have been printed one after the other; blank lines and the width of gaps do not
 count. These parts may differ:
@@ -120,17 +120,21 @@ def _squeezed(text: str) -> list[str]:
     return [" ".join(line.split()) for line in text.splitlines() if line.strip()]
 
 
-def blocks_of(page: Path) -> list[Block]:
-    """Returns a page's blocks in order, with those of the sections that it says to do first."""
-    blocks, section = [], ""
+def blocks_of(page: Path, only: str | None = None) -> list[Block]:
+    """Returns the blocks of a page, or of one section, in the order in which they are typed."""
+    blocks: list[Block] = []
+    section, done = "", set()
     for part in _PART.finditer(page.read_text()):
         if part["heading"]:
             section = re.sub(r"[^\w -]", "", part["heading"]).lower().replace(" ", "-")
+        elif section in done or only not in {None, section}:
+            continue
         elif part["section"]:
-            linked = blocks_of(page.parent / part["page"])
-            first = [block for block in linked if block.section == part["section"]]
+            first = blocks_of(page.parent / (part["page"] or page.name), part["section"])
             assert first, f"{page.name} links to #{part['section']}, which has nothing to type"
             blocks += first
+            if not part["page"]:
+                done.add(part["section"])
         else:
             varying = tuple(part["varies"].split(", ")) if part["varies"] else ()
             text = part["text"]

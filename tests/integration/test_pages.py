@@ -26,7 +26,7 @@ from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
-GUIDES = [DOCS / name for name in ("cli.md", "demos.md", "sdk.md")]
+GUIDES = [DOCS / name for name in ("cli.md", "demos.md", "proofs.md", "sdk.md")]
 ALL = [FRONT_PAGE, *GUIDES, *sorted(OPERATIONS.glob("*.md"))]
 INSTALLING = [FRONT_PAGE, OPERATIONS / "install.md"]
 """Pages that begin without the program, and so clone it and build an environment."""
@@ -95,7 +95,7 @@ def test_bash_completes_a_command_after_the_line_that_the_page_gives(tmp_path: P
         echo "${COMPREPLY[@]}"
     """
     with terminal_in(tmp_path) as terminal:
-        terminal.type(block for block in typed(DOCS / "cli.md") if block.section == "completion")
+        terminal.type(blocks_of(DOCS / "cli.md", "completion"))
         terminal.type([Block(COMMANDS, press_tab), Block(OUTPUT, "history")])
 
 
@@ -128,6 +128,11 @@ def test_the_folder_and_the_variables_last_from_block_to_block(tmp_path: Path) -
     program = 'import os\nprint(os.path.basename(os.getcwd()), os.environ["B"])'
     first = '[Set up](other.md#set-up "do this first")'
     type_page(f"{first}\n```python\n{program}\n```\n```\na b\n```\n", tmp_path)
+
+
+def test_a_later_section_that_is_done_first_is_not_typed_again(tmp_path: Path) -> None:
+    first = '[Set up](#set-up "do this first")'
+    type_page(f"{first}\n```sh\ncd a\ncd ..\n```\n# Set up\n```sh\nmkdir a\n```\n", tmp_path)
 
 
 def test_a_fragment_runs_in_the_gap_of_the_program_above(tmp_path: Path) -> None:

@@ -17,6 +17,8 @@ PROGRAM = "twinledger"
 NOT_COMMANDS = {"toml", "ini", "json", "python"}
 _FENCED = re.compile(r"^```(.*?)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _INLINE = re.compile(r"`([^`]+)`")
+_VARIABLE = re.compile(r"^\$[A-Z_]+$")
+"""Its value is unknown; "1" passes as a number, a name and a path."""
 _BEFORE_A_COMMAND = {"if", "while", "until", "then", "do", "!"}
 
 
@@ -37,7 +39,7 @@ def _commands_of_line(line: str) -> Iterator[list[str]]:
         while command and command[0] in _BEFORE_A_COMMAND:
             del command[0]
         if command and command[0] == PROGRAM:
-            yield command[1:]
+            yield [_VARIABLE.sub("1", word) for word in command[1:]]
 
 
 def _without_redirections(words: Sequence[str]) -> list[str]:
