@@ -1,0 +1,123 @@
+"""The steps that a client of a running ledger is told work as they are printed."""
+
+import json
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.user import User
+from twinledger.client import Ledger, Proof
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+
+CREATE = '{"operation": "create", "twin": "%s"}'
+
+
+@pytest.fixture(scope="module")
+def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    folder = tmp_path_factory.mktemp("steps") / "it's a net"
+    User().type("devnet", "up", "--nodes", 2, "--dir", folder, "--detach")
+    try:
+        User().type("twin", "create", "pump-7", "flow=1.5", "--devnet", folder)
+        yield folder
+    finally:
+        User().type("devnet", "down", "--dir", folder)
+
+
+@pytest.fixture(params=["devnet", pytest.param("profile", marks=pytest.mark.full)])
+def access(request: pytest.FixtureRequest, user: User, devnet: Path) -> tuple[object, ...]:
+    """The options with which the admin of maintenance reaches the ledger."""
+    if request.param == "devnet":
+        return ("--devnet", devnet, "--as", "maintenance/admin")
+    key = devnet / "keys" / "maintenance.admin.key"
+    user.type("genesis", "profile", devnet / "genesis.json", "--out", "my own.toml", "--key", key)
+    return ("--profile", "my own.toml")
+
+
+def test_a_proof_is_checked_with_the_chain_id_of_the_users_profile(user: User, devnet: Path):
+    line = CREATE % "proven"
+    output = user.type("tx", "submit", "-", "--receipt", "a b", "--devnet", devnet, text=line)
+    user.follow(Step.VERIFY, output)
+    output = user.type("twin", "prove", "proven", "--out", "c d", "--devnet", devnet)
+    user.follow(Step.VERIFY, output)
+
+
+def test_a_proof_that_begins_at_a_trusted_head_is_checked_from_that_head(user: User, devnet: Path):
+    key = devnet / "keys" / "utility.admin.key"
+    user.type("genesis", "profile", devnet / "genesis.json", "--out", "p.toml", "--key", key)
+    user.type("twin", "get", "pump-7", "--profile", "p.toml")
+    head = shutil.copy("p.toml.head", "my head")
+    prove = ("twin", "prove", "pump-7", "--out", "a b", "--trusted-head", head)
+    user.follow(Step.VERIFY_FROM_HEAD, user.type(*prove, "--profile", "p.toml"))
+
+
+def test_the_missing_proof_of_a_transaction_that_took_effect_is_fetched_later(
+    user: User, devnet: Path, monkeypatch: pytest.MonkeyPatch
+):
+    async def lost(*_: object) -> Proof:
+        raise LedgerError(Code.CONNECTION_LOST)
+
+    submit = ("tx", "submit", "-", "--receipt", "a b", "--devnet", devnet)
+    with monkeypatch.context() as patch:
+        patch.setattr(Ledger, "prove", lost)
+        output = user.fail("CONNECTION_LOST", *submit, text=CREATE % "unproven")
+    user.follow(Step.VERIFY, user.follow(Step.PROVE_TRANSACTION, output))
+
+
+def test_a_refused_write_is_explained_for_that_identity_and_that_twin(user: User, access):
+    output = user.fail("ACCESS_DENIED", "twin", "set", "pump-7", "flow=2.5", *access)
+    assert "maintenance/admin" in user.follow(Step.EXPLAIN_ACCESS, output)
+
+
+def test_what_was_not_found_is_looked_up(user: User, access):
+    output = user.fail("PROPOSAL_NOT_FOUND", "consortium", "vote", 99, "--approve", *access)
+    user.follow(Step.LIST_PROPOSALS, output)
+    output = user.fail("MEMBER_NOT_FOUND", "consortium", "plan", "remove", "nobody", *access)
+    assert "utility-1" in user.follow(Step.SHOW_CONSORTIUM, output)
+    output = user.fail("EVIDENCE_NOT_FOUND", "consortium", "evidence", "show", "a/a-1", *access)
+    user.follow(Step.LIST_EVIDENCE, output)
+    output = user.fail("TRANSACTION_NOT_FOUND", "tx", "prove", "ab" * 32, "--out", "p", *access)
+    assert "UNKNOWN" in user.follow(Step.ASK_OUTCOME, output)
+
+
+def test_one_who_may_not_vote_is_shown_the_admins(user: User, devnet: Path):
+    user.type("identity", "add", "utility/eve", "--role", "auditor", "--devnet", devnet)
+    withdraw = ("consortium", "withdraw", 1, "--devnet", devnet, "--as", "utility/eve")
+    assert "utility/admin" in user.follow(Step.LIST_IDENTITIES, user.fail("NOT_A_VOTER", *withdraw))
+
+
+def test_an_identity_that_changed_its_own_key_sees_the_new_one(user: User, devnet: Path):
+    user.type("identity", "add", "utility/bob", "--role", "admin", "--devnet", devnet)
+    rotate = ("identity", "rotate", "utility/bob", "--out", "new key")
+    output = user.type(*rotate, "--devnet", devnet, "--as", "utility/bob")
+    assert "where the old key was" in output
+    shutil.move("new key", devnet / "keys" / "utility.bob.key")
+    assert output.split()[-1].rstrip(".") in user.follow(Step.LIST_IDENTITIES, output)
+
+
+def test_another_member_votes_on_a_proposal(user: User, devnet: Path):
+    propose = ("consortium", "propose", "rules")
+    output = user.type(*propose, "remove_member_percent=70", "--devnet", devnet)
+    assert "has passed" in user.follow(Step.VOTE, output, member="maintenance")
+    for member in ("utility", "maintenance"):
+        key = devnet / "keys" / f"{member}.admin.key"
+        user.type("genesis", "profile", devnet / "genesis.json", "--out", member, "--key", key)
+    output = user.type(*propose, "remove_member_percent=71", "--profile", "utility")
+    assert "has passed" in user.follow(Step.VOTE, output, their_profile="maintenance")
+
+
+def test_a_restored_folder_is_audited(user: User, devnet: Path):
+    user.type("node", "backup", "--node", "utility-1", "--devnet", devnet, "a backup")
+    restore = ("node", "restore", "a backup", "--id", "utility-2", "--dir", "new data")
+    user.follow(Step.AUDIT, user.type(*restore))
+
+
+def test_a_killed_node_is_restarted_also_if_the_environment_named_the_devnet(
+    user: User, devnet: Path
+):
+    output = User(TWINLEDGER_DEVNET=str(devnet)).type("devnet", "kill", "maintenance-1")
+    user.follow(Step.RESTART_DEVNET_NODE, output)
+    nodes = json.loads(user.attempt("devnet", "status", "--dir", devnet, "--json").stdout)["nodes"]
+    assert all(node["role"] for node in nodes)
