@@ -4,6 +4,7 @@
 looks for such a call for every step.
 """
 
+import json
 import os
 import re
 import shlex
@@ -22,6 +23,7 @@ from twinledger.cli.commands import root
 from twinledger.ledger.catalogue.steps import INLINE, PLACEHOLDER, PROGRAM, Step
 
 WITHIN_S: Final = 120.0
+_PROGRAM: Final = (sys.executable, "-m", "twinledger.cli")
 _TO_LINE_END: Final = re.compile(rf": ({PROGRAM} .*)$", re.MULTILINE)
 _OPEN: Final = re.compile(rf"({PLACEHOLDER.pattern})(/admin)?")
 _ELSEWHERE: Final = {"TWINLEDGER_DEVNET": None, "TWINLEDGER_PROFILE": None}
@@ -85,6 +87,23 @@ class User:
         assert code in done.output, done.output
         return done.output
 
+    def fail_to_start(self, code: str, config: Path) -> str:
+        """Runs a node that must fail with this code; returns the last message of its log."""
+        command = [*_PROGRAM, "node", "run", "--config", str(config)]
+        done = subprocess.run(
+            command, capture_output=True, text=True, timeout=WITHIN_S, check=False
+        )
+        assert done.returncode != 0
+        message = str(json.loads(done.stderr.splitlines()[-1])["message"])
+        assert message.startswith(f"{code}: "), message
+        return message
+
+    def voters(self, devnet: Path) -> set[str]:
+        """Returns the nodes that vote."""
+        state = json.loads(self.attempt("consortium", "show", "--devnet", devnet, "--json").stdout)
+        nodes = [node for member in state["members"] for node in member["nodes"]]
+        return {node["node_id"] for node in nodes if node["voter"]}
+
     def attempt(self, *words: object, text: str | None = None) -> Result:
         """Runs a command that may fail."""
         arguments = [str(word) for word in words]
@@ -95,11 +114,9 @@ class User:
         return self.type(*printed(step, output, **chosen))
 
     @contextmanager
-    def follow_until(
-        self, step: Step, output: str, sign: str, **chosen: object
-    ) -> Iterator[None]:
+    def follow_until(self, step: Step, output: str, sign: str, **chosen: object) -> Iterator[None]:
         """Runs a step that stays in the foreground until it prints `sign`; ends it with Ctrl-C."""
-        command = [sys.executable, "-m", "twinledger.cli", *printed(step, output, **chosen)]
+        command = [*_PROGRAM, *printed(step, output, **chosen)]
         environment = {name: text for name, text in os.environ.items() if name not in _ELSEWHERE}
         log = Path(f"foreground-{time.monotonic_ns()}.log")
         with log.open("wb") as file:

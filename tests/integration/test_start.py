@@ -93,7 +93,7 @@ FAULTS: dict[str, tuple[Callable[[Path], None], int]] = {
     "KEY_EXPOSED to the group": (open_key, EX_CONFIG),
     "KEY_LOCKED without a passphrase": (sealed_key, EX_CONFIG),
     "KEY_MISMATCH with the record": (keys_of_another, EX_CONFIG),
-    "CONFIG_INVALID without a key": (no_key, EX_CONFIG),
+    "KEY_MISSING without a key": (no_key, EX_CONFIG),
     "DATA_DAMAGED in the log": (flipped_bit, EX_DATAERR),
     "DATA_DAMAGED in the folder's record": (unknown_format, EX_DATAERR),
 }

@@ -7,6 +7,7 @@ NAME.ID.key        a later replacement for one of these
 """
 
 from collections.abc import Container, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -80,8 +81,8 @@ class NodeKeys:
         may be behind, and the recorded key already deleted.
 
         Raises:
-            LedgerError: KEY_EXPOSED, KEY_LOCKED, KEY_MISMATCH, BAD_CERTIFICATE; CONFIG_INVALID,
-                naming the file and the fault.
+            LedgerError: KEY_MISSING, KEY_EXPOSED, KEY_LOCKED, KEY_MISMATCH, BAD_CERTIFICATE;
+                CONFIG_INVALID, naming the file and the fault.
         """
         once = AskOnce(ask)
         replacements = _replacement_files(folder, record.node_id)
@@ -89,6 +90,7 @@ class NodeKeys:
             name: _file_of(folder, name, key) or replacements.get(name, folder / name)
             for name, key in ((WITNESS, record.witness_key), (LOG, record.log_key))
         }
+        _require(transport_files(folder)[0])
         _, witness = read_signing_key(files[WITNESS], Purpose.WITNESS, once)
         _, log = read_signing_key(files[LOG], Purpose.LOG, once)
         keys = cls(witness, log, read_transports(folder, once))
@@ -139,7 +141,10 @@ def check_public_keys(folder: Path, record: Node) -> None:
         LedgerError: KEY_MISMATCH; KEY_EXPOSED; CONFIG_INVALID, naming file and fault;
             BAD_CERTIFICATE.
     """
-    witness, log = (public_keys(folder, name)[0] for name in (WITNESS, LOG))
+    witness, log = (
+        read_public(_signing_files(folder, name)[0], purpose).public_key
+        for name, purpose in _PURPOSES.items()
+    )
     held = public_transports(folder)
     for certificate in held:
         check_certificate(certificate, record.node_id)
@@ -173,12 +178,13 @@ def add_transport(folder: Path, name: str, passphrase: bytes | None = None) -> b
 
 
 def public_keys(folder: Path, name: str) -> list[bytes]:
-    """Returns the public keys of all WITNESS or all LOG files, the original first.
+    """Returns the public keys of all WITNESS or all LOG files; none if they are lost.
 
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
     """
-    return [read_public(path, _PURPOSES[name]).public_key for path in _signing_files(folder, name)]
+    files = filter(Path.exists, _signing_files(folder, name))
+    return [read_public(path, _PURPOSES[name]).public_key for path in files]
 
 
 def add_signing_key(
@@ -219,6 +225,13 @@ def newest_log_key(folder: Path, ask: AskPassphrase) -> MessageSigner:
     return key
 
 
+def _require(file: Path) -> None:
+    # A folder that may not be read is another fault, which reading the file reports.
+    with suppress(PermissionError):
+        if not file.exists():
+            raise LedgerError(Code.KEY_MISSING, str(file))
+
+
 def _signing_files(folder: Path, name: str) -> list[Path]:
     stem = Path(name).stem
     replacements = [path for path in folder.glob(f"{stem}.*.key") if path.name != name]
@@ -229,6 +242,7 @@ def _signing_files(folder: Path, name: str) -> list[Path]:
 
 def _file_of(folder: Path, name: str, public_key: bytes) -> Path | None:
     for path in _signing_files(folder, name):
+        _require(path)
         if read_public(path, _PURPOSES[name]).public_key == public_key:
             return path
     return None

@@ -11,6 +11,7 @@ from typing import Final, Self
 
 from twinledger.client import connect
 from twinledger.client.records.consortium import ConsortiumState
+from twinledger.devnet.failures import why_stopped
 from twinledger.devnet.following import (
     as_on_ledger,
     newest_state,
@@ -23,7 +24,6 @@ from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nod
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
-from twinledger.storage.folder.data_folder import DataFolder
 
 _REFRESH_SECONDS: Final = 5.0
 
@@ -106,7 +106,7 @@ class Devnet:
 
         Raises:
             LedgerError: a node stopped (with the node's error code) or did not answer in time. The
-                message names the node and quotes the end of its log.
+                message names the node and its log.
         """
         started_us = time.time_ns() // 1000
         for node in self.layout.nodes:
@@ -136,26 +136,10 @@ class Devnet:
             stopped = [view.entry for view in wanted if view.pid is None]
             # A node that is still starting may yet say that the stopped one has left the ledger.
             if stopped and (late or _all_answer([view for view in wanted if view.pid])):
-                raise self._stopped(stopped[0], since_us)
+                raise why_stopped(self.layout, stopped[0], since_us)
             if late:
                 raise self._not_ready(wanted, ready_seconds)
             await asyncio.sleep(_POLL_SECONDS)
-
-    def _stopped(self, node: NodeEntry, since_us: int) -> LedgerError:
-        process = self.process(node)
-        if not process.folder.is_dir():
-            detail = (
-                f"the folder of {node.name}, {process.folder}, is gone; a node that is lost is"
-                " replaced (docs/operations/replace.md)"
-            )
-            return LedgerError(Code.CONFIG_INVALID, detail)
-        detail = f"{node.name} stopped; its log {process.log} ends: {process.log_tail().strip()}"
-        last = DataFolder.last_exit(process.folder / "data")
-        code = Code.INTERNAL
-        if last is not None and last.time_us >= since_us:
-            with suppress(ValueError):
-                code = Code(last.code)
-        return LedgerError(code, detail)
 
     def _not_ready(self, views: Sequence[NodeView], seconds: float) -> LedgerError:
         for view in views:

@@ -236,11 +236,11 @@ class NodeProcess:
         process = self.find()
         return process is not None and process.end(deadline)
 
-    def log_tail(self) -> str:
+    def log_tail(self, bytes_max: int = _LOG_TAIL_BYTES) -> str:
         """Returns the end of the node's log."""
         try:
             with self.log.open("rb") as file:
-                file.seek(max(0, self.log.stat().st_size - _LOG_TAIL_BYTES))
+                file.seek(max(0, self.log.stat().st_size - bytes_max))
                 return file.read().decode(errors="replace")
         except FileNotFoundError:
             return ""

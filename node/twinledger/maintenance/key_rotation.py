@@ -30,6 +30,7 @@ from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DAY_US
 from twinledger.maintenance.new_keys import submit_new_key
 from twinledger.node.configuration import Configuration
+from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.heads.mark import NextSigner
 
 _IN_USE_SECONDS: Final = 60.0
@@ -254,8 +255,7 @@ def rotate_signing(
     """
     folder = settings.keys.folder
     next_signer = NextSigner(settings.node.data_dir / "head.next")
-    if not paths.is_dir(settings.node.data_dir):
-        raise LedgerError(Code.CONFIG_INVALID, f"{settings.node.data_dir} holds no data")
+    DataFolder.require_data(settings.node.data_dir)
     record = _record_of(connection, settings.node.id)
     passphrase = _current_passphrase(folder, ask)
     held = {name: public_keys(folder, name) for name in names}

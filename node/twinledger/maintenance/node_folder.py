@@ -49,8 +49,12 @@ def make_node_folder(
 
     Raises:
         LedgerError: CONFIG_INVALID if the folder already holds a node or has no keys; NO_SUCH_NODE,
-            KEY_MISMATCH; GENESIS_NOT_SIGNED and the other codes of genesis files.
+            KEY_MISMATCH; GENESIS_NOT_SIGNED and the other codes of genesis files; DATA_MISSING if
+            it holds a node that lost its data.
     """
+    if (folder / "node.toml").exists():
+        # An empty data folder must not replace a lost one; that error says what to do instead.
+        DataFolder.require_data(load(folder / "node.toml").node.data_dir)
     config = new_config(folder)
     raw = read_file(genesis, Code.GENESIS_INVALID)
     parsed = Genesis.parse(raw)

@@ -1,7 +1,8 @@
 """Starts a node, runs it until it is stopped or fails, and reports why it ended.
 
-Exit codes (sysexits.h): 0 stopped when asked, 65 its data is damaged or it diverged, 70 a fault of
-this program, 74 the disk failed, 75 temporary (disk full, too many files open), 78 configuration.
+Exit codes (sysexits.h): 0 stopped when asked, 65 its data is missing or damaged or it diverged, 70
+a fault of this program, 74 the disk failed, 75 temporary (disk full, too many files open), 78
+configuration.
 """
 
 import asyncio
@@ -14,18 +15,21 @@ import sys
 import time
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Final, TextIO
 
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
+from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load
 from twinledger.node.log_relay import log_line
 from twinledger.node.logs import capture_output, configure_logs
 from twinledger.node.open_files import raise_limit
+from twinledger.node.remedies import commands_to_initialise, commands_to_mend
 from twinledger.node.running import RunningNode
 from twinledger.storage.disk.failure import StorageFailure
 from twinledger.storage.folder.data_folder import DataFolder
@@ -44,6 +48,7 @@ EX_CONFIG: Final = 78
 
 _EXIT_CODES: Final = {
     Code.DATA_DAMAGED: EX_DATAERR,
+    Code.DATA_MISSING: EX_DATAERR,
     Code.DIVERGED: EX_DATAERR,
     Code.DISK_FULL: EX_TEMPFAIL,
     Code.FORMAT_UNKNOWN: EX_CONFIG,
@@ -57,6 +62,7 @@ _EXIT_CODES: Final = {
     Code.GENESIS_UNKNOWN_SIGNER: EX_CONFIG,
     Code.KEY_EXPOSED: EX_CONFIG,
     Code.KEY_LOCKED: EX_CONFIG,
+    Code.KEY_MISSING: EX_CONFIG,
     Code.KEY_MISMATCH: EX_CONFIG,
     Code.BAD_CERTIFICATE: EX_CONFIG,
     Code.WRONG_CHAIN: EX_CONFIG,
@@ -85,7 +91,7 @@ def run(
         configuration = load(config_path)
         peer_profile = Profile.load(peers) if peers else None
     except LedgerError as error:
-        return _report(_last_exit_of(error), "", sys.stderr)
+        return _report(_last_exit_of(error), "", sys.stderr, commands_to_initialise(config_path))
     log = capture_output(configuration.node.id)
     configure_logs(configuration.node.id, configuration.log.level, log)
     # A crash in a library ends the process silently. This leaves its stack in the log.
@@ -105,7 +111,12 @@ def run(
             folder.write_last_exit(last_exit)
     except (LedgerError, StorageFailure) as error:
         last_exit = _last_exit_of(error)
-    return _report(last_exit, configuration.node.id, log)
+    node, keys = configuration.node, configuration.keys.folder
+    commands = commands_to_mend(
+        last_exit.code, last_exit.next_step, node.id, keys=keys, genesis=node.genesis
+    )
+    last_exit = replace(last_exit, next_step=fill_in(last_exit.next_step, node_toml=config_path))
+    return _report(last_exit, node.id, log, fill_in(commands, node_toml=config_path))
 
 
 def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
@@ -173,11 +184,15 @@ def _last_exit_of(error: BaseException) -> LastExit:
     return LastExit(error.code, error.message, error.next_step, exit_code, machine_us())
 
 
-def _report(last_exit: LastExit, node_id: str, log: TextIO) -> int:
+def _report(last_exit: LastExit, node_id: str, log: TextIO, commands: str) -> int:
     """Writes why the node failed, as a plain sentence only to a terminal; returns the exit code."""
     if last_exit.exit_code:
-        text = f"{last_exit.code}: {last_exit.sentence} {last_exit.next_step}"
-        line = log_line(time.time(), "error", node_id, "node.main", text) | {"code": last_exit.code}
+        text = f"{last_exit.code}: {last_exit.sentence} {last_exit.next_step}{commands}"
+        line = log_line(time.time(), "error", node_id, "node.main", text) | {
+            "code": last_exit.code,
+            "sentence": last_exit.sentence,
+            "next_step": last_exit.next_step,
+        }
         # The log may be on the disk that failed. The exit code still says what happened.
         with suppress(OSError):
             print(text if log.isatty() else json.dumps(line), file=log, flush=True)

@@ -188,13 +188,16 @@ class Consortium:
         except TimeoutError:
             raise AssertionError(f"never: {description}") from None
 
+    @property
+    def profile(self) -> Profile:
+        """The profile of a client of the honest nodes."""
+        trusted = Profile.of_genesis(self.genesis)
+        up = tuple(node for node in trusted.nodes if node.node_id != node_id_of(HOSTILE))
+        return replace(trusted, nodes=up)
+
     def as_client(self, work: Callable[[Ledger], Awaitable[T]], member: str = "a") -> T:
         """Runs `work` with a client of the honest nodes, as a member's admin."""
-        admin = self.admins[member]
-        trusted = Profile.of_genesis(self.genesis)
-        hostile = node_id_of(HOSTILE)
-        up = tuple(node for node in trusted.nodes if node.node_id != hostile)
-        profile = replace(trusted, nodes=up)
+        admin, profile = self.admins[member], self.profile
 
         async def working() -> T:
             async with connect(

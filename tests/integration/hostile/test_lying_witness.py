@@ -4,6 +4,7 @@ It is detected, a transaction disqualifies its key, and its member returns with 
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 
@@ -11,9 +12,11 @@ import pytest
 
 from tests.integration.hostile.consortium import HONEST, HOSTILE, Consortium, node_id_of
 from tests.integration.hostile.hostile_member import HostileMember
-from twinledger.client import Ledger, ListedEvidence, Rejected, proofs
+from tests.user import User
+from twinledger.client import Identity, Ledger, ListedEvidence, Rejected, proofs
 from twinledger.client import operations as op
 from twinledger.client.operations import submit_evidence, update_node
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.key_proof import prove_key
@@ -87,6 +90,23 @@ def test_a_witness_that_changes_its_key_between_two_histories_is_still_detected(
     (listed,) = evidence_of(consortium)
     assert (listed.witness, listed.public_key) == (liar.name, fresh.public_key)
     disqualify(consortium, listed, liar.name)
+
+
+@pytest.mark.full
+def test_an_operator_disqualifies_a_witness_with_the_command_in_the_nodes_warning(
+    consortium: Consortium, liar: HostileMember, tmp_path: Path
+) -> None:
+    create_certified(consortium, "first")
+    a = consortium.honest["a"]
+    head = a.head(a.certified_size)
+    liar.cosign("a", liar.sign(head))
+    liar.cosign("a", liar.sign(Checkpoint(head.origin, head.size, sha256(b"other").digest())))
+    consortium.until(lambda: all(each.accused for each in consortium.honest.values()), "evidence")
+    admin, key, profile = consortium.admins["a"], tmp_path / "a key", tmp_path / "a profile"
+    Identity(admin.identity, admin.key).save(key)
+    profile.write_text(replace(consortium.profile, key=key).to_toml())
+    output = User().type("node", "status", "--node", "a-1", "--profile", profile)
+    assert liar.name in User().follow(Step.SUBMIT_EVIDENCE, output)
 
 
 def disqualify(consortium: Consortium, listed: ListedEvidence, liar: str) -> None:

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.user import User
-from twinledger.client import Ledger, Proof
+from tests.user import User, commands_in, until
+from twinledger.client import Ledger, Operation, OutcomeUnknown, Proof
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -66,6 +66,35 @@ def test_the_missing_proof_of_a_transaction_that_took_effect_is_fetched_later(
     user.follow(Step.VERIFY, user.follow(Step.PROVE_TRANSACTION, output))
 
 
+def test_an_unknown_outcome_is_asked_for_by_its_id(
+    user: User, devnet: Path, monkeypatch: pytest.MonkeyPatch
+):
+    async def unanswered(ledger: Ledger, *operations: Operation, **_: object) -> None:
+        transaction = ledger.sign(*operations)
+        await ledger.send(transaction)
+        raise OutcomeUnknown(transaction)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Ledger, "submit", unanswered)
+        output = user.fail("OUTCOME_UNKNOWN", "twin", "create", "unknown", "--devnet", devnet)
+    until(lambda: "TWIN_CREATED" in user.follow(Step.ASK_OUTCOME, output), "the outcome")
+
+
+def test_a_command_that_too_few_nodes_agree_on_is_repeated_trusting_one(
+    user: User, devnet: Path, monkeypatch: pytest.MonkeyPatch
+):
+    async def disagree(*_: object, **__: object) -> None:
+        raise LedgerError(Code.NOT_AGREED)
+
+    words = ["consortium", "show", "--devnet", str(devnet)]
+    with monkeypatch.context() as patch:
+        patch.setattr(Ledger, "consortium", disagree)
+        patch.setattr("sys.argv", ["twinledger", *words])
+        (again,) = commands_in(user.fail("NOT_AGREED", *words))
+    assert "--unverified" in again
+    user.type(*again)
+
+
 def test_a_refused_write_is_explained_for_that_identity_and_that_twin(user: User, access):
     output = user.fail("ACCESS_DENIED", "twin", "set", "pump-7", "flow=2.5", *access)
     assert "maintenance/admin" in user.follow(Step.EXPLAIN_ACCESS, output)
@@ -99,12 +128,12 @@ def test_an_identity_that_changed_its_own_key_sees_the_new_one(user: User, devne
 
 def test_another_member_votes_on_a_proposal(user: User, devnet: Path):
     propose = ("consortium", "propose", "rules")
-    output = user.type(*propose, "remove_member_percent=70", "--devnet", devnet)
+    output = user.type(*propose, "remove_member_percent=60", "--devnet", devnet)
     assert "has passed" in user.follow(Step.VOTE, output, member="maintenance")
     for member in ("utility", "maintenance"):
         key = devnet / "keys" / f"{member}.admin.key"
         user.type("genesis", "profile", devnet / "genesis.json", "--out", member, "--key", key)
-    output = user.type(*propose, "remove_member_percent=71", "--profile", "utility")
+    output = user.type(*propose, "remove_member_percent=61", "--profile", "utility")
     assert "has passed" in user.follow(Step.VOTE, output, their_profile="maintenance")
 
 

@@ -2,16 +2,19 @@
 
 import json
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from tests.integration.single_node import free_address
-from tests.user import User, until
+from tests.user import User, printed, until
 from twinledger.cli.shell.connection import Connection
-from twinledger.client import OperatedNode
+from twinledger.client import NodeStatus, OperatedNode
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.maintenance.node_status import ask_status
 from twinledger.node.monitoring.clock_alarm import ClockAlarm
 
 Start = Callable[[int], Path]
@@ -24,7 +27,9 @@ def addresses() -> dict[str, str]:
 
 def join_init(user: User, folder: str, member: str, node: str, *more: object) -> Path:
     where = ("--peer-address", free_address(), "--client-address", free_address())
-    user.type("consortium", "join", "init", folder, "--member", member, "--node", node, *where, *more)
+    user.type(
+        "consortium", "join", "init", folder, "--member", member, "--node", node, *where, *more
+    )
     return Path(folder, "join.json")
 
 
@@ -66,7 +71,9 @@ def test_a_newcomer_finds_nodes_whose_certificates_are_not_those_of_genesis(
     output = user.fail_to_start("CONFIG_INVALID", Path("my node/node.toml"))
     output = user.follow(Step.INIT_JOINING_NODE, output, genesis_file=devnet / "genesis.json")
     key = (devnet / "keys" / "utility.admin.key").resolve()
-    Path("a member").write_text(f"key = {json.dumps(str(key))}\n{(devnet / 'profile.toml').read_text()}")
+    Path("a member").write_text(
+        f"key = {json.dumps(str(key))}\n{(devnet / 'profile.toml').read_text()}"
+    )
     user.follow(Step.WRITE_PEERS, output, profile="a member")
     with user.follow_until(Step.RUN_JOINING_NODE, output, UP):
         until(lambda: user.voters(devnet) == {"utility-1", "plant-1"}, "the newcomer's vote")
@@ -76,7 +83,10 @@ def test_a_newcomer_finds_nodes_whose_certificates_are_not_those_of_genesis(
 def test_an_operator_follows_the_warnings_and_refusals_of_a_node(user: User, start_devnet: Start):
     devnet = start_devnet(3)
     _, follower = leader_and_follower(user, devnet)
-    node, config = ("--node", follower, "--devnet", devnet), devnet / "nodes" / follower / "node.toml"
+    node, config = (
+        ("--node", follower, "--devnet", devnet),
+        devnet / "nodes" / follower / "node.toml",
+    )
     user.follow(Step.NODE_STATUS, user.fail("NOT_LEADING", "node", "transfer-leadership", *node))
 
     user.type("node", "rotate-key", "--renew", "--valid-days", 1, "--config", config, *node)
@@ -84,7 +94,17 @@ def test_an_operator_follows_the_warnings_and_refusals_of_a_node(user: User, sta
     user.follow(Step.ROTATE_CERTIFICATE, user.type("node", "status", *node))
     until(lambda: "Renew it" not in user.type("node", "status", *node), "the end of the warning")
 
-    output = user.fail("BAD_KEY", "identity", "add", "utility/x", "--role", "device", "--public-key", "00" * 32, *node)
+    output = user.fail(
+        "BAD_KEY",
+        "identity",
+        "add",
+        "utility/x",
+        "--role",
+        "device",
+        "--public-key",
+        "00" * 32,
+        *node,
+    )
     user.follow(Step.MAKE_KEY, output, new_identity="utility/x", key_file="x key")
 
 
@@ -127,14 +147,33 @@ def test_a_reader_is_sent_to_a_node_that_names_the_silent_members(user: User, st
     get = ("twin", "get", "pump-7", "--devnet", devnet)
     until(lambda: "Warning" in user.attempt(*get).output, "the warning")
     output = user.attempt(*get).output
-    until(lambda: "regulator" in user.follow(Step.NODE_STATUS, output).partition("silent")[2], "names")
+    until(
+        lambda: "regulator" in user.follow(Step.NODE_STATUS, output).partition("silent")[2], "names"
+    )
 
 
 @pytest.mark.full
 def test_followers_whose_leader_dates_its_blocks_back_call_for_another(
     user: User, start_devnet: Start, monkeypatch: pytest.MonkeyPatch
 ):
-    pass
+    """The alarm is a real one, but raised beside the nodes: their leader is honest."""
+    devnet = start_devnet(3)
+    leader, _ = leader_and_follower(user, devnet)
+    alarm, leadership = ClockAlarm(within_us=1), (1, leader)
+    for now_us in (10**9, 2 * 10**9):
+        alarm.look(now_us, leadership, 0, 1)
+
+    async def warned(*arguments: Any) -> NodeStatus:
+        return replace(await ask_status(*arguments), warnings=(alarm.against(leadership),))
+
+    monkeypatch.setattr("twinledger.cli.nodes.status.ask_status", warned)
+    outputs = [
+        user.type("node", "status", "--node", name, "--devnet", devnet)
+        for name in sorted(user.voters(devnet) - {leader})
+    ]
+    # One call changes nothing, so the first fails once its time is over.
+    user.fail("TRANSFER_FAILED", *printed(Step.CALL_FOR_LEADER, outputs[0]))
+    assert not user.follow(Step.CALL_FOR_LEADER, outputs[1]).startswith(leader)
 
 
 @pytest.mark.full

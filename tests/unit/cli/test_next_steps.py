@@ -3,6 +3,7 @@
 import ast
 import re
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import click
@@ -36,10 +37,17 @@ def command_names(group: click.Group, prefix: str = "") -> Iterator[str]:
             yield f"{prefix}{name}"
 
 
+@cache
+def spelled_command() -> re.Pattern[str]:
+    names = "|".join(command_names(root))
+    return re.compile(rf"(?:twinledger |[`'(])(?:{names})(?![\w)-])|\b(?:{names}) --\w+")
+
+
 def spelled_commands(source: str) -> list[str]:
     """Returns the commands that a module's messages spell out; help and examples are no advice."""
-    names = "|".join(command_names(root))
-    spelled = re.compile(rf"(?:twinledger |[`'(])(?:{names})(?![\w-])(?!\))|\b(?:{names}) --\w+")
+    spelled = spelled_command()
+    if not spelled.search(source):
+        return []
     tree, no_advice = ast.parse(source), set[ast.AST]()
     for node in ast.walk(tree):
         if _is_help(node):

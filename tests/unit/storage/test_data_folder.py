@@ -69,10 +69,10 @@ def test_its_stores_are_empty_and_of_its_chain(folder: DataFolder) -> None:
 
 
 def test_opening_never_makes_a_folder(tmp_path: Path) -> None:
-    assert refused(tmp_path / "absent").code is Code.CONFIG_INVALID
+    assert refused(tmp_path / "absent").code is Code.DATA_MISSING
     assert not (tmp_path / "absent").exists()
     (tmp_path / "empty").mkdir()
-    assert refused(tmp_path / "empty").code is Code.CONFIG_INVALID
+    assert refused(tmp_path / "empty").code is Code.DATA_MISSING
     assert list((tmp_path / "empty").iterdir()) == []
 
 

@@ -158,7 +158,7 @@ def replace_node(node_id: str, join_file: Path, as_json: bool, connection: Conne
         )
         return await ledger.submit(operations.replace_node(node_id, file.raw, endorsement))
 
-    receipt = connection.run_up_to_date(work)
+    receipt = connection.signing_for(file.member.name).run_up_to_date(work)
     if as_json:
         print_json(receipt)
     else:

@@ -295,7 +295,8 @@ def _notes(views: list[NodeView]) -> Iterator[str]:
             yield f"{name} is not on the ledger yet."
     for name in recorded:
         if name not in own:
-            yield f"{name} is on the ledger, but not in this devnet; `devnet add` takes its folder."
+            add = next_command(Step.ADD_TO_DEVNET)
+            yield f"{name} is on the ledger, but not in this devnet. To add its folder: {add}"
 
 
 def _row(view: NodeView) -> tuple[object, ...]:

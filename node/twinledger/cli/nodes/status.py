@@ -16,6 +16,7 @@ from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, json_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text
 from twinledger.client import NodeRole, NodeStatus
 from twinledger.client.connection.nodes import endpoints_named, endpoints_of
+from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
 from twinledger.maintenance.node_status import ask_status
@@ -93,11 +94,19 @@ def status(
 
 
 def _last_exit(config: Path) -> dict[str, Any] | None:
+    """Returns how the node stopped, with the commands that mend it; raises DATA_MISSING."""
     from twinledger.node.configuration import load
+    from twinledger.node.remedies import commands_to_mend
     from twinledger.storage.folder.data_folder import DataFolder
 
-    last = DataFolder.last_exit(load(config).node.data_dir)
-    return asdict(last) if last else None
+    settings = load(config)
+    node, keys = settings.node, settings.keys.folder
+    DataFolder.require_data(node.data_dir)
+    last = DataFolder.last_exit(node.data_dir)
+    if last is None:
+        return None
+    commands = commands_to_mend(last.code, last.next_step, node.id, keys=keys, genesis=node.genesis)
+    return asdict(last) | {"next_step": completed(last.next_step + commands)}
 
 
 def _print_down(config: Path, error: LedgerError, as_json: bool) -> None:
@@ -112,7 +121,7 @@ def _print_down(config: Path, error: LedgerError, as_json: bool) -> None:
         return
     click.echo(f"It stopped at {time_text(last['time_us'])}: {last['sentence']} [{last['code']}]")
     if last["next_step"]:
-        click.echo(f"  Next: {completed(last['next_step'])}")
+        click.echo(f"  Next: {last['next_step']}")
 
 
 def _print_status(reported: NodeStatus) -> None:
@@ -155,7 +164,7 @@ def _print_status(reported: NodeStatus) -> None:
         ],
     )
     for warning in reported.warnings:
-        click.echo(f"Warning: {completed(warning)}")
+        click.echo(f"Warning: {completed(fill_in(warning, node=reported.node_id))}")
 
 
 def _clock_text(ahead_us: int | None) -> str:

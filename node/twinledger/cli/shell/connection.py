@@ -101,11 +101,13 @@ class Connection:
 
     def run(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
         """Connects, does the work, and disconnects."""
+        # Read a devnet's profile again: this very command may have recorded a certificate in it.
+        trusted = self.target.devnet.profile if self.target.devnet else self.target.trusted
 
         async def connected() -> Result:
             async with connect(
                 [self.node] if self.node else [],
-                profile=self.target.file or self.target.trusted,
+                profile=self.target.file or trusted,
                 identity=self.target.identity,
                 timeout_seconds=self.timeout_seconds,
                 verify=self.verify,

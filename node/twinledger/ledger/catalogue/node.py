@@ -61,6 +61,13 @@ NODE: dict[Code, Entry] = {
         "(docs/operations/replace.md).",
         LOST,
     ),
+    Code.DATA_MISSING: Entry(
+        "The node's data folder is missing or empty",
+        "If the path is wrong or the disk is not mounted, correct that. If the data is lost, the "
+        "node has forgotten what it signed and must never run again, also not from a copy: replace "
+        "it by a new node (docs/operations/replace.md).",
+        LOST,
+    ),
     Code.DIVERGED: Entry(
         "This node's copy of the ledger differs from the one that the members signed",
         "Keep the folder for inspection. The node has signed its own copy, so its signing key"
@@ -170,6 +177,13 @@ NODE: dict[Code, Entry] = {
         "The key file is protected by a passphrase, and the right one was not given",
         "Set TWINLEDGER_PASSPHRASE or TWINLEDGER_PASSPHRASE_FILE, or run the command in a"
         " terminal to be asked for it.",
+        STATE,
+    ),
+    Code.KEY_MISSING: Entry(
+        "A key file of the node is missing",
+        "Put the file back if you have a copy. Otherwise give the node new keys "
+        "(docs/operations/rotate.md), or replace it if its transport key is lost "
+        "(docs/operations/replace.md).",
         STATE,
     ),
     Code.KEY_MISMATCH: Entry(

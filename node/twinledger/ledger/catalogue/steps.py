@@ -31,6 +31,7 @@ class Step(Enum):
 
     START_DEVNET = "devnet up --dir DEVNET"
     RESTART_DEVNET_NODE = "devnet restart NODE --dir DEVNET"
+    ADD_TO_DEVNET = "devnet add NODE_FOLDER --dir DEVNET"
 
     MAKE_KEY = "keygen NEW_IDENTITY --out KEY_FILE"
     LIST_IDENTITIES = "identity list --profile PROFILE"

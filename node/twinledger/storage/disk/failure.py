@@ -18,7 +18,8 @@ from twinledger.ledger.errors import Code, LedgerError
 
 REPLACE_NODE: Final = (
     "This node must not vote again with this folder: it could contradict what it has acknowledged. "
-    "Keep the folder for inspection and let the node join anew with a new id and an empty folder."
+    "Keep the folder for inspection and let the node join anew with a new id and an empty folder "
+    "(docs/operations/replace.md)."
 )
 REBUILD_CHAIN: Final = (
     "Nothing is lost: move the folder 'chain' out of the data folder and start the node again; "

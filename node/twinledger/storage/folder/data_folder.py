@@ -154,16 +154,10 @@ class DataFolder:
         """Locks the folder and checks its identity and its genesis file.
 
         Raises:
-            LedgerError: CONFIG_INVALID, if there is no data folder; FORMAT_UNKNOWN, DATA_IN_USE,
-                DATA_DAMAGED.
+            LedgerError: DATA_MISSING, FORMAT_UNKNOWN, DATA_IN_USE, DATA_DAMAGED.
             StorageFailure: the disk failed or is full.
         """
-        if not paths.is_dir(path) or not any(path.iterdir()):
-            detail = (
-                f"{path} holds no data. 'node init' makes it for a node that never ran; one that "
-                "lost its data is replaced, with a new id (docs/operations/replace.md)"
-            )
-            raise LedgerError(Code.CONFIG_INVALID, detail)
+        cls.require_data(path)
         lock = _lock(path / "lock")
         try:
             record = decode_folder(_read(path / "folder"))
@@ -173,6 +167,12 @@ class DataFolder:
             raise
         disk = DiskRoom(path, min_free_bytes=min_free_bytes, reserve_bytes=reserve_bytes, free=free)
         return cls(path, record, genesis, lock, disk)
+
+    @staticmethod
+    def require_data(path: Path) -> None:
+        """Raises DATA_MISSING if a data folder is absent or empty."""
+        if not paths.is_dir(path) or not any(path.iterdir()):
+            raise LedgerError(Code.DATA_MISSING, str(path))
 
     def open_stores(
         self, *, kept_heights: int = KEPT_HEIGHTS, check_read: CheckRead | None = None

@@ -51,12 +51,14 @@ def prepare_last_exit(path: Path) -> None:
 
 
 def write_last_exit(path: Path, last_exit: LastExit) -> None:
-    """Records how this run ends, without allocating disk space.
+    """Records how this run ends; that needs no disk space, unless the file was deleted.
 
     Raises:
         StorageFailure: the disk failed or is full.
     """
     text = json.dumps(asdict(last_exit.shortened()), indent=2, ensure_ascii=False)
+    if not path.exists():  # deleting it must not turn a clean stop into a failure of the disk
+        prepare_last_exit(path)
     with as_storage_failure(f"write {path.name}"), path.open("r+b") as file:
         file.write(text.encode(errors="replace").ljust(_FILE_BYTES - 1) + b"\n")
         file.flush()

@@ -49,6 +49,7 @@ def config(node: FakeNode, tmp_path: Path) -> Path:
     """The settings of the node that answers; its keys are sealed."""
     folder = tmp_path / "node"
     (folder / "data").mkdir(parents=True)
+    (folder / "data" / "folder").touch()
     NodeKeys.create(folder / "keys", f"utility/{node.name}", NODE.encode())
     (folder / "node.toml").write_text(
         f'[node]\nid = "{node.name}"\ndata_dir = "data"\ngenesis = "genesis.json"\n'

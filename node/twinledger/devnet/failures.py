@@ -1,0 +1,72 @@
+"""Turns the stop of a devnet's node into an error whose advice works on that devnet."""
+
+import json
+from contextlib import suppress
+from datetime import datetime
+from typing import Final
+
+from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
+from twinledger.devnet.process import NodeProcess
+from twinledger.ledger.catalogue.steps import fill_in
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.remedies import commands_to_mend
+
+_REPORT_BYTES: Final = 64 << 10
+"""How much of the log's end is searched for the node's report; its last line may be long."""
+
+
+class NodeStopped(LedgerError):  # noqa: N818 - it says what happened
+    """A node's own reason for stopping, in its own words."""
+
+    def __init__(self, code: Code, sentence: str, advice: str) -> None:
+        super().__init__(code, sentence)
+        self._advice = advice
+
+    @property
+    def message(self) -> str:
+        """The node's name, and its sentence."""
+        return self.detail
+
+    @property
+    def next_step(self) -> str:
+        """The node's advice, with the commands for this devnet."""
+        return self._advice
+
+
+def why_stopped(layout: Layout, node: NodeEntry, since_us: int) -> LedgerError:
+    """Returns the error of a node that was started at `since_us` and does not run."""
+    process = NodeProcess(layout.node_folder(node))
+    if not process.folder.is_dir():
+        gone = LedgerError(Code.DATA_MISSING, f"{process.folder} is gone")
+        code, sentence, advice = gone.code, gone.message, gone.next_step
+    elif report := _report(process, since_us):
+        code, sentence, advice = report
+        sentence += f" Its log is {process.log}."
+    else:
+        detail = f"{node.name} stopped; its log {process.log} ends: {process.log_tail().strip()}"
+        return LedgerError(Code.INTERNAL, detail)
+    keys = process.folder / "keys"
+    advice += commands_to_mend(
+        code, advice, node.name, keys=keys, genesis=layout.genesis, devnet=layout.path
+    )
+    advice = fill_in(
+        advice,
+        node_toml=process.config,
+        admin_key=layout.key_file(f"{node.member}/{DEFAULT_IDENTITY}"),
+        peer_address=node.peer_address,
+        client_address=node.client_address,
+    )
+    return NodeStopped(code, f"{node.name} stopped. {sentence}", advice)
+
+
+def _report(process: NodeProcess, since_us: int) -> tuple[Code, str, str] | None:
+    """Returns the code, sentence and advice with which this run ended; None after a crash.
+
+    They are read from the log: last_exit.json is in the data folder, which may be what is missing.
+    """
+    for text in reversed(process.log_tail(_REPORT_BYTES).splitlines()):
+        with suppress(ValueError, KeyError, TypeError):  # most lines are no report
+            line = json.loads(text)
+            if datetime.fromisoformat(line["time"]).timestamp() * 1e6 >= since_us:
+                return Code(line["code"]), str(line["sentence"]), str(line["next_step"])
+    return None

@@ -1,0 +1,86 @@
+"""The commands that bring back a node that cannot start, with that node's names filled in."""
+
+from pathlib import Path
+from typing import Final
+
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.credentials.node_keys import transport_files
+from twinledger.files.user_files import read_file
+from twinledger.ledger import names
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.storage.disk.failure import REPLACE_NODE
+
+_REPLACING: Final = (
+    "To replace it, run these commands. Most of the nodes must be up;"
+    " if they are lost too, see docs/operations/quorum-loss.md."
+)
+
+
+def commands_to_mend(
+    code: str,
+    next_step: str,
+    node_id: str,
+    *,
+    keys: Path,
+    genesis: Path,
+    devnet: Path | None = None,
+) -> str:
+    """Returns the lines that follow the advice for a node's failure; most failures have none.
+
+    Args:
+        code: The failure's code.
+        next_step: Its advice.
+        node_id: The node that failed.
+        keys: Its key folder.
+        genesis: Its genesis file.
+        devnet: The devnet that it belongs to, which then starts its replacement.
+    """
+    if code == Code.KEY_MISSING and transport_files(keys)[0].exists():
+        return f"\nTo give it new keys: {Step.ROTATE_SIGNING_KEYS}"
+    if code in (Code.DATA_MISSING, Code.KEY_MISSING, Code.DIVERGED) or next_step == REPLACE_NODE:
+        steps = _replacement(node_id, genesis, devnet)
+        return f"\n{_REPLACING}" + "".join(f"\n  {n}. {step}" for n, step in enumerate(steps, 1))
+    return ""
+
+
+def _replacement(old: str, genesis: Path, devnet: Path | None) -> list[str]:
+    member, suffix = names.owner_of(old), old.rpartition("-")[2]
+    new = f"{member}-{int(suffix) + 1}" if suffix.isdecimal() else f"{old}2"
+    folder = devnet / "nodes" / new if devnet else Path(new)
+    join, peers, config = (folder / name for name in ("join.json", "peers.toml", "node.toml"))
+    steps = [
+        Step.MAKE_REPLACEMENT.inline(new_folder=folder, member=member, new_node=new),
+        Step.REPLACE_NODE.inline(old_node=old, join_file=join),
+        Step.INIT_JOINING_NODE.inline(
+            node_id=new, genesis_file=genesis, folder=folder, join_file=join
+        ),
+    ]
+    if devnet:
+        return [*steps, Step.ADD_TO_DEVNET.inline(node_folder=folder, devnet=devnet)]
+    return [
+        *steps,
+        Step.WRITE_PEERS.inline(peers_file=peers),
+        Step.RUN_JOINING_NODE.inline(node_toml=config, peers_file=peers),
+    ]
+
+
+def commands_to_initialise(config: Path) -> str:
+    """Returns the lines that lead to `node init`, if `join init` made the folder and nothing since.
+
+    A node that ever ran must not get an empty data folder: it has forgotten what it signed.
+    """
+    folder, join = config.parent, config.with_name("join.json")
+    if config.exists() or (folder / "data").exists():
+        return ""
+    try:
+        (node,) = JoinFile.parse(read_file(join, Code.JOIN_INVALID)).member.nodes
+    except LedgerError:
+        return ""  # no folder of `join init`: the path is simply wrong
+    founding = Step.INIT_FOUNDING_NODE.inline(node_id=node.node_id, folder=folder)
+    joining = Step.INIT_JOINING_NODE.inline(node_id=node.node_id, folder=folder, join_file=join)
+    return (
+        "\nIf this node never ran, make its settings first."
+        f"\n  If the genesis file names it: {founding}"
+        f"\n  If it joins later: {joining}"
+    )
