@@ -3,6 +3,7 @@
 import asyncio
 import signal
 import time
+import tomllib
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -22,6 +23,7 @@ from twinledger.devnet.following import (
 from twinledger.devnet.layout import DEFAULT_IDENTITY, FILE_NAME, Layout, NodeEntry, profile_path
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
+from twinledger.files.user_files import read_file, replace_file
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
 
@@ -76,6 +78,8 @@ class Devnet:
             LedgerError: as `following.with_node` does.
         """
         layout, node = with_node(self.layout, folder)
+        if layout.profile.insecure:
+            _stop_encrypting(NodeProcess(folder).config)
         layout.save()
         return replace(self, layout=layout), node
 
@@ -270,6 +274,13 @@ def running_devnets() -> list[Path]:
     """Returns the folders of the devnets whose nodes run on this machine."""
     folders = {each.folder.parent for each in running_nodes()}
     return sorted(folder.parent for folder in folders if (folder.parent / FILE_NAME).exists())
+
+
+def _stop_encrypting(config: Path) -> None:
+    """Lets a node talk to a devnet that encrypts nothing, unless its settings say otherwise."""
+    text = read_file(config, Code.CONFIG_INVALID).decode()
+    if "transport" not in tomllib.loads(text):
+        replace_file(config, f"{text}\n[transport]\ninsecure = true\n".encode())
 
 
 def _inside(folder: Path) -> dict[Process, str]:

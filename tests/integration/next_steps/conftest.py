@@ -17,11 +17,11 @@ def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> User:
 
 
 @pytest.fixture
-def start_devnet(user: User, tmp_path: Path) -> Iterator[Callable[[int], Path]]:
+def start_devnet(user: User, tmp_path: Path) -> Iterator[Callable[..., Path]]:
     """Starts a devnet of its own for a test; returns its folder as the user types it."""
 
-    def start(nodes: int) -> Path:
-        user.type("devnet", "up", "--nodes", nodes, "--dir", DEVNET, "--detach")
+    def start(nodes: int, *options: str) -> Path:
+        user.type("devnet", "up", "--nodes", nodes, "--dir", DEVNET, "--detach", *options)
         return Path(DEVNET)
 
     yield start

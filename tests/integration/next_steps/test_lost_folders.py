@@ -10,7 +10,7 @@ from tests.integration.single_node import SingleNode, free_address
 from tests.user import User, commands_in, step_of, until
 from twinledger.ledger.catalogue.steps import Step
 
-Start = Callable[[int], Path]
+Start = Callable[..., Path]
 VICTIM, SUCCESSOR = "sensors-1", "sensors-2"
 
 
@@ -66,9 +66,9 @@ def test_init_and_status_of_a_node_without_its_data_name_the_page_that_helps(
     assert not (tmp_path / "data").exists()
 
 
-def lose(user: User, start_devnet: Start, lost: str) -> Path:
+def lose(user: User, start_devnet: Start, lost: str, *options: str) -> Path:
     """Starts a devnet that has a twin, kills the victim, and deletes something of its folder."""
-    devnet = start_devnet(3)
+    devnet = start_devnet(3, *options)
     user.type("twin", "create", "pump-7", "flow=1.5", "--devnet", devnet)
     user.type("twin", "get", "pump-7", "--devnet", devnet)
     user.type("devnet", "kill", VICTIM, "--dir", devnet)
@@ -103,18 +103,18 @@ def test_an_operator_replaces_a_node_whose_data_was_deleted(user: User, start_de
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("lost", "code", "command"),
+    ("lost", "options", "command"),
     [
-        ("/data", "DATA_MISSING", ("up", "--detach")),
-        ("", "DATA_MISSING", ("restart", VICTIM)),
+        ("/data", (), ("up", "--detach")),
+        ("", ("--insecure",), ("restart", VICTIM)),
     ],
-    ids=["data", "everything"],
+    ids=["its data", "its whole folder, without encryption"],
 )
 def test_a_devnet_prints_a_replacement_that_needs_no_choice(
-    user: User, start_devnet: Start, lost: str, code: str, command: tuple[str, ...]
+    user: User, start_devnet: Start, lost: str, options: tuple[str, ...], command: tuple[str, ...]
 ):
-    devnet = lose(user, start_devnet, lost)
-    output = user.fail(f"Error {code}", "devnet", *command, "--dir", devnet)
+    devnet = lose(user, start_devnet, lost, *options)
+    output = user.fail("Error DATA_MISSING", "devnet", *command, "--dir", devnet)
     assert len(steps_in(output)) == 4
     user.follow(Step.MAKE_REPLACEMENT, output)
     user.follow(Step.REPLACE_NODE, output)
