@@ -183,7 +183,7 @@ def public_keys(folder: Path, name: str) -> list[bytes]:
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
     """
-    files = filter(Path.exists, _signing_files(folder, name))
+    files = filter(paths.exists, _signing_files(folder, name))
     return [read_public(path, _PURPOSES[name]).public_key for path in files]
 
 
@@ -226,9 +226,9 @@ def newest_log_key(folder: Path, ask: AskPassphrase) -> MessageSigner:
 
 
 def _require(file: Path) -> None:
-    # A folder that may not be read is another fault, which reading the file reports.
-    with suppress(PermissionError):
-        if not file.exists():
+    # A folder that cannot be read is another fault, which reading the file reports.
+    with suppress(OSError):
+        if not paths.exists(file):
             raise LedgerError(Code.KEY_MISSING, str(file))
 
 

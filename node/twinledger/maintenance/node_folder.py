@@ -52,7 +52,7 @@ def make_node_folder(
             KEY_MISMATCH; GENESIS_NOT_SIGNED and the other codes of genesis files; DATA_MISSING if
             it holds a node that lost its data.
     """
-    if (folder / "node.toml").exists():
+    if paths.exists(folder / "node.toml"):
         # An empty data folder must not replace a lost one; that error says what to do instead.
         DataFolder.require_data(load(folder / "node.toml").node.data_dir)
     config = new_config(folder)

@@ -5,6 +5,7 @@ from typing import Final
 
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.credentials.node_keys import transport_files
+from twinledger.files import paths
 from twinledger.files.user_files import read_file
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step
@@ -36,7 +37,7 @@ def commands_to_mend(
         genesis: Its genesis file.
         devnet: The devnet that it belongs to, which then starts its replacement.
     """
-    if code == Code.KEY_MISSING and transport_files(keys)[0].exists():
+    if code == Code.KEY_MISSING and paths.exists(transport_files(keys)[0]):
         return f"\nTo give it new keys: {Step.ROTATE_SIGNING_KEYS}"
     if code in (Code.DATA_MISSING, Code.KEY_MISSING, Code.DIVERGED) or next_step == REPLACE_NODE:
         steps = _replacement(node_id, genesis, devnet)
@@ -71,11 +72,11 @@ def commands_to_initialise(config: Path) -> str:
     A node that ever ran must not get an empty data folder: it has forgotten what it signed.
     """
     folder, join = config.parent, config.with_name("join.json")
-    if config.exists() or (folder / "data").exists():
-        return ""
     try:
+        if paths.exists(config) or paths.exists(folder / "data"):
+            return ""
         (node,) = JoinFile.parse(read_file(join, Code.JOIN_INVALID)).member.nodes
-    except LedgerError:
+    except (LedgerError, OSError):
         return ""  # no folder of `join init`: the path is simply wrong
     founding = Step.INIT_FOUNDING_NODE.inline(node_id=node.node_id, folder=folder)
     joining = Step.INIT_JOINING_NODE.inline(node_id=node.node_id, folder=folder, join_file=join)

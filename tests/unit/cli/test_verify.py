@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.cli.conftest import Run
+from tests.unit.cli.written_commands import commands_of
 from tests.unit.ledger.wire import create, set_
 from tests.unit.proofs.cases import Case, cases, until_the_second_change, world
 from tests.unit.proofs.test_misleading import claim_of
@@ -186,6 +187,17 @@ def test_the_page_has_the_statement_the_signers_the_trust_and_the_file(tmp_path:
         rest = rest.partition(words)[2]
     assert page.loads_nothing()
     assert str(tmp_path) not in page.text
+
+
+def test_the_command_on_the_page_works_with_the_chain_id_filled_in(
+    tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.chdir(tmp_path)
+    assert run("verify", three_of_four(tmp_path), "--chain-id", CHAIN, "--html", "a").exit_code == 0
+    lines = Page(tmp_path / "a").text.splitlines()
+    (command,) = (line for line in lines if line.startswith("twinledger verify "))
+    (words,) = commands_of(command.replace("CHAIN_ID", CHAIN))
+    assert run(*words).exit_code == 0
 
 
 def test_the_page_names_the_trusted_head_that_it_rests_on(tmp_path: Path, run: Run):

@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final, Self
 
+from twinledger.files import paths
 from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import as_storage_failure
 
@@ -57,8 +58,9 @@ def write_last_exit(path: Path, last_exit: LastExit) -> None:
         StorageFailure: the disk failed or is full.
     """
     text = json.dumps(asdict(last_exit.shortened()), indent=2, ensure_ascii=False)
-    if not path.exists():  # deleting it must not turn a clean stop into a failure of the disk
-        prepare_last_exit(path)
+    with as_storage_failure(f"find {path.name}"):
+        if not paths.exists(path):  # deleting it must not turn a clean stop into a disk failure
+            prepare_last_exit(path)
     with as_storage_failure(f"write {path.name}"), path.open("r+b") as file:
         file.write(text.encode(errors="replace").ljust(_FILE_BYTES - 1) + b"\n")
         file.flush()
