@@ -1,8 +1,7 @@
-"""Whatever a node's process writes to its log is a line of JSON."""
+"""A node logs lines of JSON, whichever library or thread has something to report."""
 
 import asyncio
 import json
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -16,8 +15,8 @@ from twinledger.devnet.creation import create
 ROUNDS = 4
 
 NOISY = """
-import asyncio, ctypes, faulthandler, logging, os, sys, threading, warnings
-from twinledger.node.logs import capture_output, configure_logs
+import asyncio, logging, threading, warnings
+from twinledger.node.logs import configure_logs
 
 def fail(text):
     raise ValueError(text)
@@ -30,17 +29,15 @@ async def loop():
     asyncio.get_running_loop().call_soon(fail, "in a callback")
     await asyncio.sleep(0)
 
-configure_logs("utility-1", "info", capture_output("utility-1"))
-faulthandler.enable()
+configure_logs("utility-1", "info")
 logging.getLogger("library").info("a lone surrogate \\udc80")
-print("printed", flush=True)
-os.write(2, b"from C \\xff\\n")
 warnings.warn("a warning")
 thread = threading.Thread(target=fail, args=["in a thread"])
 thread.start()
 thread.join()
 Finalized()
 asyncio.run(loop())
+fail("at the top")
 """
 
 
@@ -50,29 +47,20 @@ def parsed(log: str) -> list[dict[str, Any]]:
     return lines
 
 
-@pytest.mark.parametrize(
-    ("end", "exit_code", "last_words"),
-    [
-        ("fail('at the top')", 1, "at the top"),
-        ("ctypes.string_at(0)", -signal.SIGSEGV, "Segmentation fault"),
-    ],
-)
-def test_libraries_threads_warnings_and_a_crash_all_log_json(
-    tmp_path: Path, end: str, exit_code: int, last_words: str
-) -> None:
+def test_libraries_threads_warnings_and_uncaught_exceptions_all_log_json(tmp_path: Path) -> None:
     done = subprocess.run(
-        [sys.executable, "-c", NOISY + end],
+        [sys.executable, "-c", NOISY],
         cwd=tmp_path,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
         check=False,
     )
-    assert done.returncode == exit_code
+    assert done.returncode == 1
     lines = parsed(done.stdout)
-    for text in ("lone surrogate", "printed", "from C", "a warning", "in a finalizer", last_words):
+    for text in ("lone surrogate", "a warning"):
         assert text in done.stdout
-    for text in ("in a thread", "in a callback"):
+    for text in ("in a thread", "in a callback", "in a finalizer", "at the top"):
         (line,) = (each for each in lines if f"ValueError: {text}" in each.get("traceback", ""))
         assert line["level"] == "error"
 
@@ -91,5 +79,5 @@ def test_ordinary_restarts_log_only_json_and_no_error(tmp_path: Path) -> None:
     for node in net.layout.nodes:
         lines = parsed(net.process(node).log.read_text())
         assert [line for line in lines if line["level"] not in ("info", "warning")] == []
-        assert [line for line in lines if "traceback" in line or line["logger"] == "output"] == []
+        assert [line for line in lines if "traceback" in line] == []
         assert sum(line["message"] == "the node is up" for line in lines) >= ROUNDS

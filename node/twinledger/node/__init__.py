@@ -7,8 +7,8 @@ block means. One event loop owns the consensus core and the pool. Slow work runs
 
 A node starts in these steps:
 
-    main: reads the `configuration`, sets up `logs` and `log_relay`, turns errors into exit codes
-        and, with `remedies`, into the commands that mend them.
+    main: reads the `configuration`, sets up the `logs`, and turns errors into exit codes and,
+        with `remedies`, into the commands that mend them.
     resources: opens the keys and the stores, and checks them against each other.
     assembly: builds the working parts and routes the events between them.
     serving: puts the services on the two ports.

@@ -2,15 +2,13 @@
 
 import json
 import logging
-import os
 import sys
 import threading
+from datetime import UTC, datetime
 from types import TracebackType
-from typing import Final, TextIO
+from typing import Final
 
 import grpc.aio
-
-from twinledger.node.log_relay import log_line, start_relay
 
 _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 
@@ -27,10 +25,13 @@ class JsonFormatter(logging.Formatter):
 
     def format(self, record: logging.LogRecord) -> str:
         """Returns the line for a record."""
-        level, source = record.levelname.lower(), record.name.removeprefix("twinledger.")
-        line = dict[str, object](
-            log_line(record.created, level, self._node_id, source, record.getMessage())
-        )
+        line: dict[str, object] = {
+            "time": datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds"),
+            "level": record.levelname.lower(),
+            "node": self._node_id,
+            "logger": record.name.removeprefix("twinledger."),
+            "message": record.getMessage(),
+        }
         line |= {key: value for key, value in vars(record).items() if key not in _STANDARD}
         if record.exc_info:
             line["traceback"] = self.formatException(record.exc_info)
@@ -46,19 +47,19 @@ def is_news(record: logging.LogRecord) -> bool:
     return not isinstance(error, grpc.aio.BaseError) or isinstance(error, grpc.aio.UsageError)
 
 
-def capture_output(node_id: str) -> TextIO:
-    """Makes all other output of this process part of its log; returns the stream for the logger.
-
-    A terminal is left as it is, because a person may have to answer a prompt there.
-    """
+def configure_logs(node_id: str, level: str) -> None:
+    """Sends this process's logs, warnings and uncaught exceptions to standard error."""
+    handler = logging.StreamHandler(sys.stderr)
+    handler.setFormatter(JsonFormatter(node_id))
+    handler.addFilter(is_news)
+    logging.basicConfig(handlers=[handler], level=level.upper(), force=True)
     logging.captureWarnings(capture=True)
     sys.excepthook = _log_uncaught
-    threading.excepthook = lambda at: _log_uncaught(at.exc_type, at.exc_value, at.exc_traceback)
-    if sys.stderr.isatty():
-        return sys.stderr
-    stream = os.fdopen(os.dup(2), "w", encoding="utf-8", errors="backslashreplace")
-    start_relay(node_id)
-    return stream
+    sys.unraisablehook = threading.excepthook = _log_from_hook
+
+
+def _log_from_hook(raised: "threading.ExceptHookArgs | sys.UnraisableHookArgs") -> None:
+    _log_uncaught(raised.exc_type, raised.exc_value, raised.exc_traceback)
 
 
 def _log_uncaught(
@@ -67,11 +68,3 @@ def _log_uncaught(
     thread = threading.current_thread().name
     raised = (kind, error or kind(), trace)
     logger.error("an exception was not caught", exc_info=raised, extra={"thread_name": thread})
-
-
-def configure_logs(node_id: str, level: str, stream: TextIO) -> None:
-    """Sends all logs of this process to a stream."""
-    handler = logging.StreamHandler(stream)
-    handler.setFormatter(JsonFormatter(node_id))
-    handler.addFilter(is_news)
-    logging.basicConfig(handlers=[handler], level=level.upper(), force=True)

@@ -8,16 +8,13 @@ configuration.
 import asyncio
 import faulthandler
 import gc
-import json
 import logging
 import signal
 import sys
-import time
 from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Final, TextIO
+from typing import Final
 
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
@@ -26,8 +23,7 @@ from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load
-from twinledger.node.log_relay import log_line
-from twinledger.node.logs import capture_output, configure_logs
+from twinledger.node.logs import configure_logs
 from twinledger.node.open_files import raise_limit
 from twinledger.node.remedies import commands_to_initialise, commands_to_mend
 from twinledger.node.running import RunningNode
@@ -91,9 +87,9 @@ def run(
         configuration = load(config_path)
         peer_profile = Profile.load(peers) if peers else None
     except LedgerError as error:
-        return _report(_last_exit_of(error), "", sys.stderr, commands_to_initialise(config_path))
-    log = capture_output(configuration.node.id)
-    configure_logs(configuration.node.id, configuration.log.level, log)
+        configure_logs("", "error")
+        return _report(_last_exit_of(error), commands_to_initialise(config_path))
+    configure_logs(configuration.node.id, configuration.log.level)
     # A crash in a library ends the process silently. This leaves its stack in the log.
     faulthandler.enable()
     raise_limit()
@@ -116,7 +112,7 @@ def run(
         last_exit.code, last_exit.next_step, node.id, keys=keys, genesis=node.genesis
     )
     last_exit = replace(last_exit, next_step=fill_in(last_exit.next_step, node_toml=config_path))
-    return _report(last_exit, node.id, log, fill_in(commands, node_toml=config_path))
+    return _report(last_exit, fill_in(commands, node_toml=config_path))
 
 
 def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
@@ -184,16 +180,13 @@ def _last_exit_of(error: BaseException) -> LastExit:
     return LastExit(error.code, error.message, error.next_step, exit_code, machine_us())
 
 
-def _report(last_exit: LastExit, node_id: str, log: TextIO, commands: str) -> int:
+def _report(last_exit: LastExit, commands: str) -> int:
     """Writes why the node failed, as a plain sentence only to a terminal; returns the exit code."""
     if last_exit.exit_code:
         text = f"{last_exit.code}: {last_exit.sentence} {last_exit.next_step}{commands}"
-        line = log_line(time.time(), "error", node_id, "node.main", text) | {
-            "code": last_exit.code,
-            "sentence": last_exit.sentence,
-            "next_step": last_exit.next_step,
-        }
-        # The log may be on the disk that failed. The exit code still says what happened.
-        with suppress(OSError):
-            print(text if log.isatty() else json.dumps(line), file=log, flush=True)
+        if sys.stderr.isatty():
+            sys.stderr.write(f"{text}\n")
+        else:
+            fields = {name: getattr(last_exit, name) for name in ("code", "sentence", "next_step")}
+            logger.error("%s", text, extra=fields)
     return int(last_exit.exit_code)
