@@ -50,7 +50,7 @@ def delete_property(path: str, section: Section = Section.REPORTED) -> Change:
 
 @checked
 def increment_property(path: str, amount: float, section: Section = Section.REPORTED) -> Change:
-    """Adds to an int or a double; the amount must have the property's type."""
+    """Adds to an int or a double. Two ints give an int, and anything else a double."""
     return Change(path=path, section=_SECTIONS[section], increment=_value(amount, "amount"))
 
 

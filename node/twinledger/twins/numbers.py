@@ -7,12 +7,8 @@ double when it meets an int. An int is never rounded to make that happen.
 from __future__ import annotations
 
 import math
-from typing import Final
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue
-
-_WHOLE_BELOW: Final = 2**53
-"""Doubles of a smaller magnitude are at most 1 apart, so they include every whole number."""
 
 
 def as_double(value: CanonicalValue) -> float | None:
@@ -27,13 +23,11 @@ def as_double(value: CanonicalValue) -> float | None:
 def add(current: float, amount: float) -> int | float | None:
     """Returns the sum of two numbers, or None if it does not fit.
 
-    Two ints give an int, and anything else a double. An int and a double are added only while the
-    sum can still count in ones: beyond that, the int would be lost without notice.
+    Two ints give an int, and anything else a double. An int that equals no double does not mix.
     """
     if type(current) is int and type(amount) is int:
         return current + amount if INT_MIN <= current + amount <= INT_MAX else None
     left, right = as_double(current), as_double(amount)
     if left is None or right is None:
         return None
-    bound = math.inf if type(current) is type(amount) else _WHOLE_BELOW
-    return left + right if abs(left + right) < bound else None
+    return left + right if math.isfinite(left + right) else None

@@ -858,7 +858,7 @@ def sum_of(stored: Any, amount: Any) -> Any:
     total = stored + amount
     if type(stored) is not type(amount):
         whole = stored if type(stored) is int else amount
-        need(int(float(whole)) == whole and -(2**53) < total < 2**53)
+        need(int(float(whole)) == whole)
     need(-(2**63) <= total < 2**63 if type(total) is int else isfinite(total))
     return total
 

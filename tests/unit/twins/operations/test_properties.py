@@ -124,8 +124,9 @@ def test_only_a_number_can_be_incremented(chain: Chain, before: Any, amount: Any
         (1.7e308, 1.7e308, "INCREMENT_OVERFLOW"),
         (-1.7e308, -1.7e308, "INCREMENT_OVERFLOW"),
         (2**53 - 2, 1.0, "COMMITTED"),
-        (2**53, 1.0, "INCREMENT_OVERFLOW"),
-        (-1e17, 1, "INCREMENT_OVERFLOW"),
+        # A bound on these sums would let an identity that may only write search for the double.
+        (48_213.25, 2**53 - 1, "COMMITTED"),
+        (-1e17, 1, "COMMITTED"),
         (2**53 + 1, -(2.0**53), "INCREMENT_OVERFLOW"),
         (-(2.0**53), 2**53 + 1, "INCREMENT_OVERFLOW"),
         (math.nextafter(math.inf, 0), -1.0, "COMMITTED"),
