@@ -12,16 +12,16 @@ from twinledger.execution.overlay import Overlay
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Consumed, Fault, Update
 from twinledger.execution.transaction import Transaction
-from twinledger.ledger.errors import Code, LedgerError, printable
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import (
-    DETAIL_LENGTH_MAX,
     NOT_CONSUMED,
     Event,
     Outcome,
     Receipt,
     Refusal,
+    stored_detail,
 )
 from twinledger.ledger.transaction import TransactionId
 
@@ -91,7 +91,7 @@ class BlockJudge:
         error = self._state.attempt(self._apply, draft, index, transaction, authors, events)
         if error is not None:
             self.note_fault(transaction.id, error)
-            author, detail = authors[0].identity, printable(error.detail, DETAIL_LENGTH_MAX)
+            author, detail = authors[0].identity, stored_detail(error.detail)
             self.refusals.append(Refusal(index, error.code.value, len(events), author, detail))
             return Receipt(transaction.id, Outcome.REJECTED, ())
         self.draft.merge(draft)

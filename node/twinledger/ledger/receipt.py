@@ -146,6 +146,12 @@ class Refusal:
     detail: str = ""
 
 
+def stored_detail(text: str) -> str:
+    """Returns a text as a refusal holds it: in ASCII, on which all versions of Python agree."""
+    beginning = text[: DETAIL_LENGTH_MAX + 1]
+    return printable(beginning.encode("ascii", "backslashreplace").decode(), DETAIL_LENGTH_MAX)
+
+
 def encode_refusals(refusals: Iterable[Refusal]) -> bytes:
     """Returns the refusals of a block as a canonical value."""
     return encode(
@@ -182,7 +188,7 @@ def _decode_refusal(item: CanonicalValue) -> Refusal:
     possible = index in _POSITIONS and (failed == NO_OPERATION or failed in _POSITIONS)
     if not possible or not _CODE.fullmatch(code):
         raise LedgerError(Code.MALFORMED, "a refusal has an invalid position or code")
-    if any(text != printable(text, DETAIL_LENGTH_MAX) for text in (author, detail)):
+    if any(text != stored_detail(text) for text in (author, detail)):
         raise LedgerError(Code.MALFORMED, "a refusal has text that is too long or does not print")
     return Refusal(index, code, None if failed == NO_OPERATION else failed, author, detail)
 

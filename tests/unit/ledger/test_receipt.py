@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.canonical import CanonicalValue, encode
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import (
     Event,
     EventKind,
@@ -15,6 +15,7 @@ from twinledger.ledger.receipt import (
     Refusal,
     decode_refusals,
     encode_refusals,
+    stored_detail,
 )
 
 EVENTS = (Event(EventKind.TWIN_UPDATED, "pump-7", 3), Event(EventKind.RELATED, "pump-7", 4))
@@ -92,3 +93,9 @@ def test_every_kind_of_event_comes_back(kind: EventKind):
 def test_a_malformed_receipt_is_refused(value: Any):
     with refused(Code.MALFORMED):
         Receipt.decode(encode(value))
+
+
+def test_a_stored_detail_does_not_depend_on_the_unicode_version_of_the_python() -> None:
+    assert stored_detail("é\U0001fae9\n") == r"\xe9\U0001fae9\n"
+    with pytest.raises(LedgerError, match="MALFORMED"):
+        decode_refusals(encode_refusals([Refusal(0, "WRONG_TYPE", 0, "utility/admin", "é")]))
