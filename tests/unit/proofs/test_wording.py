@@ -35,6 +35,7 @@ from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import trusted_head, verify
 from twinledger.proofs.wording.operations import ACTIONS, complete, describe
 from twinledger.proofs.wording.phrases import moment, quote, value
+from twinledger.proofs.wording.summaries import _nothing
 from twinledger.twins.records import Property, Relationship
 from twinledger.v1.operation_pb2 import Operation
 
@@ -234,3 +235,13 @@ def test_a_proven_twin_has_the_json_of_a_twin_that_was_read():
     history_head = bytes.fromhex(facts["history_head"])
     read = Twin("t", "", "utility", 2, history_head, False, None, 1, properties, (link,))
     assert facts == to_json(read)
+
+
+def test_a_rule_is_not_said_to_keep_out_those_whom_no_rule_binds():
+    (rule, *_) = (each for each in EVERY_KIND if each.HasField("put_access_rule"))
+    assert "the rights of admins and auditors may override it" in describe(rule, done=True)
+
+
+def test_an_absent_path_is_not_said_to_be_missing_from_a_table_above_it():
+    assert "stored under a shorter name" in _nothing("pump-7", "reported/limits/low")
+    assert "shorter name" not in _nothing("pump-7", "reported/limits")

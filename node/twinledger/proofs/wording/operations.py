@@ -145,7 +145,8 @@ def _transfer(message: operation_pb2.TransferTwin) -> Actions:
 def _put_rule(message: operation_pb2.PutAccessRule) -> Actions:
     rule = message.rule
     right = f"the right to {_permissions(rule)} {_part(message.twin_id, rule.path)}"
-    return [(Verb.ADD, f"a rule that {_effect(rule)} {right}{_expiry(rule)}")]
+    caveat = "other rules and the rights of admins and auditors may override it"
+    return [(Verb.ADD, f"a rule that {_effect(rule)} {right}{_expiry(rule)} ({caveat})")]
 
 
 def _delete_rule(message: operation_pb2.DeleteAccessRule) -> Actions:

@@ -158,7 +158,10 @@ def _nothing(twin_id: str, key: str) -> str:
     section, _, path = key.partition("/")
     if section in tuple(Section):
         target = property_phrase(twin_id, path, desired=section == Section.DESIRED)
-        return f"nothing as {target} (longer names, beginning {name(path)}/, are not covered)"
+        caveat = f"longer names, beginning {name(path)}/, are not covered"
+        if "/" in path:
+            caveat += "; nor is an entry of a table that is stored under a shorter name"
+        return f"nothing as {target} ({caveat})"
     if section == state_kinds.RELATIONSHIP.name:
         relationship, _, target = path.partition("/")
         return f"no {link_phrase(twin_id, relationship, target)}"
