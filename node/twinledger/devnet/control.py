@@ -260,7 +260,8 @@ def take_down(folder: Path) -> DownReport:
         LedgerError: STILL_RUNNING if a node of its chain runs on, as after copying the folder;
             CONFIG_INVALID if there is neither a devnet nor a node that was started in it.
     """
-    if not (folder / FILE_NAME).exists() and (orphans := _inside(folder.resolve())):
+    # Without devnet.json nothing says that this is a devnet: nodes that have their data are spared.
+    if not (folder / FILE_NAME).exists() and (orphans := _inside(folder.resolve(), deleted=True)):
         return _stop(orphans, STOP_SECONDS)
     net = Devnet.open(folder)
     report = net.down()
@@ -283,10 +284,13 @@ def _stop_encrypting(config: Path) -> None:
         replace_file(config, f"{text}\n[transport]\ninsecure = true\n".encode())
 
 
-def _inside(folder: Path) -> dict[Process, str]:
-    """Returns the nodes that run in a devnet's folder, whether devnet.json lists them or not."""
+def _inside(folder: Path, *, deleted: bool = False) -> dict[Process, str]:
+    """Returns the nodes that run in a devnet's folder, whether devnet.json lists them or not.
+
+    With `deleted`, it returns only those whose data was deleted.
+    """
     runs = (each for each in running_nodes() if each.folder.parent == folder / "nodes")
-    return {each.process: each.folder.name for each in runs}
+    return {each.process: each.folder.name for each in runs if each.deleted or not deleted}
 
 
 def _stop(running: Mapping[Process, str], stop_seconds: float) -> DownReport:

@@ -80,3 +80,9 @@ def test_taking_down_another_devnet_names_the_one_that_runs(node: Node, tmp_path
         assert done.exit_code == exit_code
         assert f"A devnet runs in {tmp_path}/D." in done.stderr
     assert node.poll() is None
+
+
+def test_a_node_in_a_folder_that_is_no_devnet_is_left_alone(node: Node) -> None:
+    Path("D/devnet.json").unlink()
+    assert down().exit_code == 1
+    assert node.poll() is None
