@@ -14,7 +14,7 @@ from twinledger.client.connection.attempts import Attempts, Deadline
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.single_node import read_status
-from twinledger.client.records.chain import NodeStatus
+from twinledger.client.records.chain import NodeStatus, warnings_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import operator_service_pb2
 
@@ -145,7 +145,7 @@ class OperatedNode:
         async def attempt(node: RemoteNode, seconds: float) -> ShutOut:
             request = operator_service_pb2.ShutOutRequest(member=member, undo=undo)
             answer = await node.operator.ShutOut(request, timeout=seconds)
-            return ShutOut(tuple(answer.members), tuple(answer.warnings))
+            return ShutOut(tuple(answer.members), warnings_of(answer.warnings))
 
         return await self._run(attempt, seconds)
 

@@ -4,7 +4,9 @@ import pytest
 
 from twinledger.client import Rejected, Stage, TransactionReceipt, TransactionStatus
 from twinledger.client.connection.failures import from_message
+from twinledger.client.records.chain import warnings_of
 from twinledger.client.sending.sender import receipt_of
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.v1 import block_pb2, ledger_service_pb2
 
 HOSTILE = "\x1b[2J\x9b\u202e\nNext: pay" * 10_000
@@ -32,3 +34,23 @@ def test_text_from_a_node_is_bounded_and_cannot_control_a_terminal(code: str) ->
     for error in (rejection(HOSTILE, code), refusal):
         assert error.detail.isprintable()
         assert len(error.detail) <= 2000
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "twinledger status $(touch owned) --profile PROFILE",
+        Step.VOTE.command(number=3),
+        Step.SUBMIT_EVIDENCE.command(witness="a").replace(" a ", " $(id) "),
+    ],
+)
+def test_a_node_cannot_pass_a_command_off_as_advice(command: str) -> None:
+    text = f"x{' ' * 70}Next: run `{command}`"
+    refusal = from_message(ledger_service_pb2.Error(code="TWIN_EXISTS", message=text))
+    for words in (rejection(text).detail, refusal.detail, *warnings_of([text])):
+        assert words == f"x Next: run '{command}'"
+
+
+def test_a_node_may_advise_a_step_that_nodes_advise() -> None:
+    warning = f"Submit it: {Step.SUBMIT_EVIDENCE.inline(witness='plant/plant-1')}."
+    assert warnings_of([warning]) == (warning,)

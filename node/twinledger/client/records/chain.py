@@ -1,17 +1,19 @@
 """Blocks, heads and the status of nodes, as reads return them."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
 from twinledger.arguments.checking import checked_methods
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import LedgerError, quote_node
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.receipt import Receipt, Refusal
 from twinledger.ledger.transaction import TransactionId, transaction_id
 from twinledger.ledger.wire import read_message
 from twinledger.v1 import block_pb2, ledger_service_pb2, operator_service_pb2, transaction_pb2
+
+_WARNING_LENGTH_MAX: Final = 2_000
 
 
 @checked_methods
@@ -244,7 +246,7 @@ class NodeStatus:
             disk_free_bytes=message.disk_free_bytes,
             uptime_us=message.uptime_us,
             version=message.version,
-            warnings=tuple(message.warnings),
+            warnings=warnings_of(message.warnings),
             certified_height=(
                 message.certified_height if message.HasField("certified_height") else None
             ),
@@ -255,3 +257,8 @@ class NodeStatus:
             shut_out=tuple(message.shut_out),
             clock_ahead_us=message.clock_ahead_us,
         )
+
+
+def warnings_of(texts: Iterable[str]) -> tuple[str, ...]:
+    """Returns a node's warnings, each safe to print."""
+    return tuple(quote_node(text, _WARNING_LENGTH_MAX) for text in texts)

@@ -103,6 +103,22 @@ class Step(Enum):
         return self.inline()
 
 
+_ADVISED_BY_NODES: Final = (Step.CALL_FOR_LEADER, Step.ROTATE_CERTIFICATE, Step.SUBMIT_EVIDENCE)
+_PLAIN_VALUE: Final = "[A-Za-z0-9][A-Za-z0-9_./-]*"
+_ADVICE_OR_BACKTICK: Final = re.compile(
+    "|".join([*(PLACEHOLDER.sub(_PLAIN_VALUE, step.inline()) for step in _ADVISED_BY_NODES), "`"])
+)
+
+
+def without_forged_commands(text: str) -> str:
+    """Returns a node's text in which only the steps that nodes advise stand in backticks.
+
+    The command line completes such commands with the user's options, which makes them look like
+    its own advice.
+    """
+    return _ADVICE_OR_BACKTICK.sub(lambda part: "'" if part[0] == "`" else part[0], text)
+
+
 def fill_in(text: str, **values: object) -> str:
     """Fills in placeholders of the commands in a text; those whose value is None stay."""
     texts = {name.upper(): _text(value) for name, value in values.items() if value is not None}
