@@ -227,7 +227,7 @@ def test_a_change_whose_certificate_is_missing_is_left_out_where_others_serve():
     check(world, proof(world))
     assert len(changes(proof(world))) == 3
     del world._changes[-1]
-    with refused(Code.NOT_CERTIFIED, "height 4"):
+    with refused(Code.NOT_CERTIFIED, "block 4"):
         proof(world)
 
 
@@ -241,7 +241,7 @@ def test_no_step_begins_before_the_trusted_head_when_certificates_are_missing():
     trusted = 3  # from here on five had to sign, from before it four
     check(world, proof(world, since=trusted), proof(world, trusted))
     del world._changes[1:3]
-    with refused(Code.NOT_CERTIFIED, "height 3"):
+    with refused(Code.NOT_CERTIFIED, "block 3"):
         proof(world, since=trusted)
 
 
@@ -286,7 +286,7 @@ def test_a_certificate_that_was_missing_counts_as_soon_as_it_comes():
     certificates = world.book.all_changes
     book = Book([certificates[0], certificates[2]], world.book.all_members)
     paths = ChangePaths(book, world.genesis.body, world.endorsements.get)
-    with refused(Code.NOT_CERTIFIED, "height 2"):
+    with refused(Code.NOT_CERTIFIED, "block 2"):
         paths.between(0, world.size)
     book.all_changes.append(certificates[1])
     assert len(paths.between(0, world.size)) == 3
