@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, ParamSpec, TypeVar, cast
 
 from twinledger.arguments.forms import Check, MismatchError, check_of
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import LedgerError, invariant
 
 Parameters = ParamSpec("Parameters")
 Result = TypeVar("Result")
@@ -40,8 +40,8 @@ def checked_methods(owner: Class) -> Class:
     for name, member in list(vars(owner).items()):
         if name.startswith("_"):
             continue
-        if isinstance(member, classmethod):
-            setattr(owner, name, classmethod(checked(member.__func__)))
+        if isinstance(member, classmethod | staticmethod):
+            setattr(owner, name, type(member)(checked(member.__func__)))
         elif inspect.isfunction(member):
             setattr(owner, name, checked(member))
     return owner
@@ -62,7 +62,8 @@ class _Signature:
         self._variadic: tuple[str, Check] | None = None
         self._by_name: dict[str, Check] = {}
         for name, parameter in inspect.signature(function).parameters.items():
-            check = check_of(parameter.annotation)
+            invariant(parameter.kind is not parameter.VAR_KEYWORD, f"**{name} cannot be checked")
+            check = check_of(Any if name in ("self", "cls") else parameter.annotation)
             if parameter.kind is parameter.VAR_POSITIONAL:
                 self._variadic = (name, check)
                 continue

@@ -4,9 +4,11 @@ The rules are stricter than Python's where that hides mistakes: a bool is no num
 text nor a dict is a list. Text must be valid Unicode, and a datetime needs a time zone. A plain
 `int` is what the wire contract mostly has, an unsigned number of 64 bits. Messages name types and
 never quote values, because a misplaced argument may be a secret.
+
+An annotation that is not provided for here violates an invariant, so that nothing goes unchecked
+by accident. That includes text, and so all of a module with ``from __future__ import annotations``.
 """
 
-import inspect
 import math
 import os
 from collections.abc import AsyncIterable, Callable, Iterable, Mapping, Sequence
@@ -14,10 +16,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import Enum
 from functools import partial
+from inspect import Parameter
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, NewType, Protocol, TypeAlias, Union, get_args, get_origin
 
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, invariant
 
 Check: TypeAlias = Callable[[Any], Any]
 """Returns the argument, or a copy if reading may have used it up; raises MismatchError."""
@@ -32,6 +35,8 @@ class Between:
     unit: str = ""
 
 
+UNCHECKED: Final = "unchecked"
+"""Marks an `Annotated` type, such as a recursive one, that the function checks itself."""
 READ_LATER: Final = "read later"
 """Marks an `Annotated` iterable that may be endless; the function checks each item it reads."""
 
@@ -44,6 +49,8 @@ FiniteSeconds: TypeAlias = Annotated[float, Between(0, 10**9)]
 
 _UNSIGNED: Final = Between(0, 2**64 - 1)
 _NO_LISTS: Final = (str, bytes, bytearray, Mapping)
+_OPAQUE: Final = (AsyncIterable, Callable, os.PathLike)
+"""Generic types whose parameters show only when the argument is used."""
 _NAMES: Final[dict[object, str]] = {
     NoneType: "None",
     bytes: "bytes",
@@ -86,11 +93,8 @@ class _Form:
 
 
 def check_of(annotation: Any) -> Check:
-    """Returns the check for an annotation.
-
-    `Any` and a recursive alias, which is text, accept everything; the function must check those.
-    """
-    if annotation in (Any, inspect.Parameter.empty) or isinstance(annotation, str):
+    """Returns the check for an annotation; `Any` and UNCHECKED accept everything."""
+    if annotation is Any or getattr(annotation, "__metadata__", ()) == (UNCHECKED,):
         return _unchanged
     is_union = get_origin(annotation) in (Union, UnionType)
     forms = [_form_of(each) for each in (get_args(annotation) if is_union else [annotation])]
@@ -118,7 +122,7 @@ def _form_of(annotation: Any) -> _Form:
     if isinstance(annotation, NewType):
         return _form_of(annotation.__supertype__)
     if origin is Annotated:
-        return _marked(_form_of(parts[0]), parts[1])
+        return _marked(*parts)
     if origin is Mapping:
         check_key, check_value = map(check_of, parts)
         return _Form("a dict", Mapping, content=partial(_entries, check_key, check_value))
@@ -127,12 +131,18 @@ def _form_of(annotation: Any) -> _Form:
     if origin in (Iterable, Sequence, tuple):
         description = "a tuple" if origin is tuple else "a list"
         return _Form(description, origin, _NO_LISTS, partial(_items, check_of(parts[0])))
+    is_class = origin is None and isinstance(annotation, type)
+    is_supported = origin in _OPAQUE or (is_class and annotation not in (Any, Parameter.empty))
+    invariant(is_supported, f"the annotation {annotation!r} cannot be checked")
     return _PLAIN.get(annotation) or _form_of_class(origin or annotation)
 
 
-def _marked(form: _Form, mark: Between | str) -> _Form:
-    if not isinstance(mark, Between):  # READ_LATER
+def _marked(annotation: Any, mark: Any) -> _Form:
+    form = _form_of(annotation)
+    if mark == READ_LATER:
         return replace(form, content=_unchanged)
+    is_range = isinstance(mark, Between) and annotation in (int, float)
+    invariant(is_range, f"the mark {mark!r} on {annotation!r} cannot be checked")
     description = f"{form.description} ({mark.unit})" if mark.unit else form.description
     return replace(form, description=description, content=partial(_number, mark))
 

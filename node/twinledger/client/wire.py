@@ -10,10 +10,11 @@ import math
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Annotated, Any, Final, TypeAlias, TypeVar
 
 from google.protobuf.message import Message
 
+from twinledger.arguments.forms import UNCHECKED
 from twinledger.ledger import values
 from twinledger.ledger.canonical import EPOCH, MAX_DEPTH, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -23,8 +24,8 @@ from twinledger.v1 import value_pb2
 PropertyValue: TypeAlias = CanonicalValue
 """A value as reads return it."""
 
-Value: TypeAlias = "_Plain | Sequence[Value] | Mapping[str, Value]"
-"""A value as writes accept it."""
+Value: TypeAlias = Annotated["_Plain | Sequence[Value] | Mapping[str, Value]", UNCHECKED]
+"""A value as writes accept it; `to_message` checks it."""
 _Plain: TypeAlias = bool | int | float | str | bytes | Timestamp | datetime | None
 
 _READING: Final = Limits(max_value_depth=MAX_DEPTH)

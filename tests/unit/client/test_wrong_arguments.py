@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from enum import Enum, IntEnum, StrEnum
 from pathlib import Path
 from types import NoneType, UnionType
-from typing import Annotated, Any, Union, get_args, get_origin
+from typing import Annotated, Any, ForwardRef, Union, get_args, get_origin
 from unittest.mock import Mock
 
 import pytest
@@ -27,6 +27,7 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client.blocking.loop_thread import LoopThread
+from twinledger.client.wire import Value
 from twinledger.ledger.keys import MessageSigner
 
 NAIVE = datetime(2026, 1, 1)  # noqa: DTZ001 - that is what is refused
@@ -67,7 +68,7 @@ def right_value(annotation: Any) -> object:
     for value, right_for in SAMPLES:
         if kind in right_for:
             return value
-    if isinstance(kind, str):
+    if isinstance(kind, ForwardRef):
         return 1
     if kind is MessageSigner:
         return Identity.generate("utility/gateway").key
@@ -78,7 +79,7 @@ def right_value(annotation: Any) -> object:
 
 def wrong_values(annotation: Any) -> Iterator[object]:
     """Wrong values for an annotation, and lists and dicts with one wrong item."""
-    if isinstance(annotation, str):  # a property's value
+    if annotation is Value:  # a property's value
         yield from (object(), NAIVE, math.nan, 2**64, "\ud800", {1: 2}, [{"a"}], Path())
         return
     options = alternatives(annotation)
