@@ -89,10 +89,27 @@ def test_a_command_that_is_spelled_out_is_detected(message: str) -> None:
     assert not spelled_commands(f"option(help=f{message!r})")
 
 
+def followed_steps(source: str) -> Iterator[str]:
+    """Yields the name of each step that a module passes to `follow` or `follow_until`."""
+    for node in ast.walk(ast.parse(source)) if ".follow" in source else ():
+        match node:
+            case ast.Call(
+                func=ast.Attribute(attr="follow" | "follow_until"),
+                args=[ast.Attribute(value=ast.Name(id="Step"), attr=name), *_],
+            ):
+                yield name
+
+
 def test_every_step_is_followed_by_a_test() -> None:
-    tests = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
-    followed = set(re.findall(r"\.follow(?:_until)?\(\s*Step\.(\w+)", tests))
+    tests = (ROOT / "tests").rglob("test_*.py")
+    followed = {name for path in tests for name in followed_steps(path.read_text())}
     assert {step.name for step in Step} - followed == set()
+
+
+def test_a_comment_or_a_string_follows_no_step() -> None:
+    call = "user.follow(Step.AUDIT, output)"
+    assert [*followed_steps(call)] == ["AUDIT"]
+    assert [*followed_steps(f"{call!r}  # {call}")] == []
 
 
 @pytest.mark.parametrize("step", Step, ids=lambda step: step.name)
