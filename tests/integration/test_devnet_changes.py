@@ -3,8 +3,7 @@
 import shutil
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -13,10 +12,9 @@ from click.testing import CliRunner
 
 from tests.integration.commands import answer, refusal
 from tests.integration.single_node import free_address
+from tests.user import until
 from twinledger.cli.commands import root
 from twinledger.devnet.process import Process, running_nodes
-
-WITHIN_S = 120
 
 
 def running_in(folder: Path) -> list[Process]:
@@ -37,13 +35,6 @@ def printed(*words: str) -> str:
     done = CliRunner().invoke(root, words, catch_exceptions=False)
     assert done.exit_code == 0, done.output
     return done.output
-
-
-def until(holds: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WITHIN_S
-    while not holds():
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
 
 
 def names(nodes: Any) -> list[str]:
@@ -83,7 +74,7 @@ def test_down_and_up_go_on_after_a_lost_node_was_replaced(tmp_path: Path) -> Non
     assert "utility-2 is on the ledger, but not in this devnet" in printed("devnet", "status")
     with by_hand("utility-2") as new:
         try:
-            until(lambda: votes("utility-2"))
+            until(lambda: votes("utility-2"), "the vote of utility-2")
             stopped = answer("devnet", "down")["stopped"]
             assert new.poll() is not None
         finally:
@@ -107,7 +98,7 @@ def test_a_member_joins_and_the_first_is_removed_while_its_node_is_down() -> Non
     answer("consortium", "propose", "admit", "plant-1/join.json")
     answer("consortium", "vote", 1, "--approve", "--as", "maintenance/admin")
     answer("devnet", "add", "plant-1")
-    until(lambda: votes("plant-1"))
+    until(lambda: votes("plant-1"), "the vote of plant-1")
     answer("node", "rotate-key", "--config", "plant-1/node.toml", "--drop-old")
 
     answer("devnet", "kill", "utility-1")
@@ -116,7 +107,7 @@ def test_a_member_joins_and_the_first_is_removed_while_its_node_is_down() -> Non
     for member in ("maintenance", "sensors"):
         answer("consortium", "vote", 2, "--approve", "--as", f"{member}/admin")
     answer("twin", "create", "pump-7", "flow=1.5")
-    until(retired)
+    until(retired, "a retired node")
     answer("devnet", "down")
 
     # As if the votes had come from programs: the devnet learns of the removal only as it starts.
@@ -126,7 +117,7 @@ def test_a_member_joins_and_the_first_is_removed_while_its_node_is_down() -> Non
     assert up["retired"] == [{"name": "utility-1", "member": "utility", "pid": None}]
     assert "retired" in printed("devnet", "status")
     with by_hand("D/nodes/utility-1"):
-        until(lambda: answer("devnet", "status")["retired"][0]["pid"])
+        until(lambda: answer("devnet", "status")["retired"][0]["pid"], "its process")
         assert printed("devnet", "kill", "utility-1") == "Killed utility-1, which is retired.\n"
     assert answer("devnet", "restart", "--rolling")["restarted"] == names(up["nodes"])
     answer("twin", "set", "pump-7", "flow=2.5")

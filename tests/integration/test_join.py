@@ -1,22 +1,11 @@
 """A company joins a running consortium by the commands its operators type, and another leaves."""
 
 import shutil
-import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Final
 
 from tests.integration.commands import answer as run
 from tests.integration.pages import COMMANDS, OPERATIONS, blocks_of, terminal_in
-
-WITHIN_S: Final = 90.0
-
-
-def until(holds: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + WITHIN_S
-    while not holds():
-        assert time.monotonic() < deadline, what
-        time.sleep(0.2)
+from tests.user import until
 
 
 def voters(devnet: Path) -> dict[str, bool]:
@@ -60,10 +49,13 @@ def remove_sensors_and_rely_on_plant(devnet: Path) -> None:
     assert voters(devnet)["plant-1"]
     run("twin", "create", "pump-7", "flow=1.5", "--devnet", devnet)
     decide(devnet, "remove", "sensors", members=("utility", "maintenance", "plant"))
-    until(lambda: set(voters(devnet)) == {"utility-1", "maintenance-1", "plant-1"}, "one too many")
+    until(
+        lambda: set(voters(devnet)) == {"utility-1", "maintenance-1", "plant-1"},
+        "the removal of the node",
+    )
     # Raft's configuration follows a moment later; until then the removed node counts in majorities.
-    until(lambda: not still_orders(devnet, "utility-1"), "utility-1 still counts the removed node")
-    until(lambda: not still_orders(devnet, "maintenance-1"), "maintenance-1 still counts it")
+    until(lambda: not still_orders(devnet, "utility-1"), "utility-1 to drop it")
+    until(lambda: not still_orders(devnet, "maintenance-1"), "maintenance-1 to drop it")
     run("devnet", "kill", "maintenance-1", "--dir", devnet)
     # Two of three voters, of whom one is the newcomer, make a majority.
     run("twin", "set", "pump-7", "flow=2.5", "--devnet", devnet)

@@ -3,7 +3,7 @@
 import json
 import shutil
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
@@ -12,6 +12,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from tests.integration.single_node import free_address
+from tests.user import until
 from twinledger.cli.commands import root
 from twinledger.client import Profile
 from twinledger.client.proofs import TrustedHead
@@ -80,13 +81,6 @@ def versions(*where: object) -> list[int]:
 def certified(config: Path, *where: object) -> int:
     """Returns a node's certified height."""
     return int(run("node", "status", "--config", config, *where)["certified_height"])
-
-
-def until(holds: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + WITHIN_S
-    while not holds():
-        assert time.monotonic() < deadline, what
-        time.sleep(0.1)
 
 
 def until_all_agree(profile: Path, folder: Path, members: tuple[str, ...] = BRINGING) -> None:
@@ -179,7 +173,7 @@ def lose_the_quorum(devnet: Path, tmp_path: Path, chain: str) -> Loss:
     receipt(100, early, *where)
     reader_before = has_read(tmp_path / "before.toml", devnet)
     held = max(run("verify", early, "--chain-id", chain)["height"], height_of(reader_before))
-    until(lambda: certified(survivor / "node.toml", *where) >= held, "it got no certificate")
+    until(lambda: certified(survivor / "node.toml", *where) >= held, "its certificate")
     # Stopped, not killed: certificates are written a moment later, and a crash may lose the newest.
     process = NodeProcess(survivor)
     process.ask_to_stop()
@@ -286,7 +280,7 @@ def test_three_of_four_nodes_are_destroyed_and_the_members_go_on(
     assert proven["height"] > fork + 1
 
     bring_later(fresh["regulator"], devnet, tmp_path, recovery)
-    until(lambda: votes(profile) == [True] * len(MEMBERS), "the node that came later never voted")
+    until(lambda: votes(profile) == [True] * len(MEMBERS), "the vote of the node that came later")
 
     # A crash in the new epoch is like any other.
     fresh["utility"].kill()

@@ -32,7 +32,6 @@ from twinledger.client.records.receipts import Stage as Stage
 from twinledger.client.records.receipts import TransactionReceipt as TransactionReceipt
 from twinledger.client.records.receipts import TransactionStatus as TransactionStatus
 from twinledger.client.records.receipts import Wait as Wait
-from twinledger.client.records.twins import Action as Action
 from twinledger.client.records.twins import ChangedProperty as ChangedProperty
 from twinledger.client.records.twins import Trace as Trace
 from twinledger.client.records.twins import TracedRelationship as TracedRelationship
@@ -68,6 +67,7 @@ from twinledger.twins.access_rules import Permission as Permission
 from twinledger.twins.access_rules import Rule as Rule
 from twinledger.twins.access_rules import SignOff as SignOff
 from twinledger.twins.access_rules import Subject as Subject
+from twinledger.twins.records import Action as Action
 from twinledger.twins.records import Origin as Origin
 from twinledger.twins.records import Property as Property
 from twinledger.twins.records import Relationship as Relationship

@@ -7,6 +7,7 @@ hashes the record without that field.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -47,6 +48,14 @@ PROPERTY_FORM = MapForm(origin=dict, salt=bytes, value=object)
 RELATIONSHIP_FORM = MapForm(origin=dict, salt=bytes)
 _NUMBER_SIZE = 9
 """The size of an encoded int or double."""
+
+
+class Action(StrEnum):
+    """What a change does to a property."""
+
+    SET = "set"
+    DELETE = "delete"
+    INCREMENT = "increment"
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
-from enum import StrEnum
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from twinledger.client.operations import Operation
@@ -12,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import IdentityName, PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.transaction import TransactionId
-from twinledger.twins.records import Origin, Property, Relationship
+from twinledger.twins.records import Action, Origin, Property, Relationship
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
 
@@ -149,14 +148,6 @@ class Twin(TwinSummary):
             map(_relationship, message.relationships),
             partial=message.partial,
         )
-
-
-class Action(StrEnum):
-    """What a change does to a property."""
-
-    SET = "set"
-    DELETE = "delete"
-    INCREMENT = "increment"
 
 
 @dataclass(frozen=True, slots=True)

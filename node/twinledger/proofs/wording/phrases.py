@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
@@ -27,7 +27,6 @@ _LETTERS: Final = (
 _UNPRINTABLE: Final = re.compile(rf"[^ -~{_LETTERS}]")
 # Two apostrophes look like a double quote, and a run of spaces can wrap into a line of its own.
 _MISLEADING: Final = re.compile(rf"""[^ -~{_LETTERS}]|["\\`]|(?<=')'|(?<= ) """)
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 # Not strftime, whose names depend on the locale.
 _MONTHS: Final = (
     *("January", "February", "March", "April", "May", "June"),
@@ -117,6 +116,6 @@ def moment(time_us: int) -> str:
 
 def _calendar(time_us: int) -> datetime | None:
     try:
-        return _EPOCH + timedelta(microseconds=time_us)
+        return Timestamp(time_us).to_datetime()
     except OverflowError:
         return None

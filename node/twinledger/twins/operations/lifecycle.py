@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from enum import Enum
 from typing import Any, Final, TypeVar, cast
 
 from twinledger.consortium.operations.kind import Context, optional
@@ -25,6 +24,7 @@ from twinledger.twins.operations.guard import Guard, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
 from twinledger.twins.records import (
+    Action,
     TwinRecord,
     encode_property,
     property_number,
@@ -46,21 +46,13 @@ _SECTIONS: dict[int, Section] = {
 }
 
 
-class ChangeKind(Enum):
-    """The kinds of change to a property."""
-
-    SET = "set"
-    DELETE = "delete"
-    INCREMENT = "increment"
-
-
 @dataclass(frozen=True, slots=True)
 class Change:
     """One change of one property; the value is None for a deletion."""
 
     path: PropertyPath
     section: Section
-    kind: ChangeKind
+    kind: Action
     value: CanonicalValue
 
     @property
@@ -87,7 +79,7 @@ class CreateTwin:
 def _read_create(message: operation_pb2.CreateTwin, limits: Limits) -> CreateTwin:
     twin_id = names.twin_id(message.twin_id)
     changes = tuple([_read_change(change, limits) for change in message.changes])
-    if any(change.kind is not ChangeKind.SET for change in changes):
+    if any(change.kind is not Action.SET for change in changes):
         raise LedgerError(Code.BAD_CHANGE, "a new twin's properties can only be set")
     model = names.model(message.model)
     return CreateTwin(twin_id, model, changes, optional(message, "observed_at_us"))
@@ -212,11 +204,11 @@ def _read_change(message: operation_pb2.PropertyChange, limits: Limits) -> Chang
     if section is None:
         raise LedgerError(Code.BAD_CHANGE, f"section {message.section} is unknown")
     if kind == "set":
-        return Change(path, section, ChangeKind.SET, from_wire(message.set, limits))
+        return Change(path, section, Action.SET, from_wire(message.set, limits))
     if kind == "increment":
-        return Change(path, section, ChangeKind.INCREMENT, _read_amount(message.increment, limits))
+        return Change(path, section, Action.INCREMENT, _read_amount(message.increment, limits))
     if kind == "delete" and message.delete:
-        return Change(path, section, ChangeKind.DELETE, None)
+        return Change(path, section, Action.DELETE, None)
     raise LedgerError(Code.BAD_CHANGE, "it is neither set, nor delete (true), nor increment")
 
 
@@ -262,7 +254,7 @@ def _apply_changes(
     for change in changes:
         key = state_keys.property_key(twin_id, change.section, change.path)
         previous = state.get(key)
-        if change.kind is ChangeKind.DELETE:
+        if change.kind is Action.DELETE:
             if previous is None:
                 raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{twin_id} has no {change.label}")
             state.delete(key)
@@ -297,7 +289,7 @@ def _count_new_property(state: StateDraft, guard: Guard, change: Change, key: by
 
 def _new_value(twin_id: TwinId, change: Change, previous: bytes | None) -> CanonicalValue:
     value = change.value
-    if change.kind is ChangeKind.INCREMENT:
+    if change.kind is Action.INCREMENT:
         return _sum(twin_id, change, previous)
     if type(value) is int and previous is not None and type(property_number(previous)) is float:
         double = numbers.as_double(value)

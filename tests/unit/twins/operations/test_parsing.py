@@ -48,7 +48,6 @@ from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.operations.lifecycle import (
     Change,
-    ChangeKind,
     CreateTwin,
     RetireTwin,
     UpdateTwin,
@@ -56,6 +55,7 @@ from twinledger.twins.operations.lifecycle import (
 from twinledger.twins.operations.policy import PutAccessRule
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.operations.relationships import Relate, Unrelate
+from twinledger.twins.records import Action
 from twinledger.v1 import access_pb2, governance_pb2
 from twinledger.v1 import operation_pb2 as wire
 from twinledger.v1.value_pb2 import Value
@@ -66,14 +66,14 @@ FEEDS = RelationshipName("feeds")
 LEVEL = PropertyPath("level")
 
 
-def change(kind: ChangeKind, value: int | None, section: Section = Section.REPORTED) -> Change:
+def change(kind: Action, value: int | None, section: Section = Section.REPORTED) -> Change:
     return Change(LEVEL, section, kind, value)
 
 
 GOOD: dict[str, tuple[wire.Operation, object]] = {
     "create": (
         create("pump-7", set_("level", 1), model="dtmi:x;1"),
-        CreateTwin(PUMP, "dtmi:x;1", (change(ChangeKind.SET, 1),), None),
+        CreateTwin(PUMP, "dtmi:x;1", (change(Action.SET, 1),), None),
     ),
     "create nothing more": (create("pump-7"), CreateTwin(PUMP, "", (), None)),
     "update": (
@@ -83,19 +83,19 @@ GOOD: dict[str, tuple[wire.Operation, object]] = {
             None,
             None,
             (
-                change(ChangeKind.SET, 1),
-                change(ChangeKind.DELETE, None),
-                change(ChangeKind.INCREMENT, 2),
+                change(Action.SET, 1),
+                change(Action.DELETE, None),
+                change(Action.INCREMENT, 2),
             ),
         ),
     ),
     "update with both clocks": (
         update("pump-7", set_("level", None, wire.SECTION_DESIRED), expected=0, observed=-5),
-        UpdateTwin(PUMP, 0, -5, (change(ChangeKind.SET, None, Section.DESIRED),)),
+        UpdateTwin(PUMP, 0, -5, (change(Action.SET, None, Section.DESIRED),)),
     ),
     "reported": (
         update("pump-7", set_("level", 1, wire.SECTION_REPORTED)),
-        UpdateTwin(PUMP, None, None, (change(ChangeKind.SET, 1),)),
+        UpdateTwin(PUMP, None, None, (change(Action.SET, 1),)),
     ),
     "relate": (relate("pump-7", "feeds", "tank-1"), Relate(PUMP, FEEDS, TANK, None, None)),
     "unrelate": (
