@@ -38,16 +38,21 @@ def why_stopped(layout: Layout, node: NodeEntry, since_us: int) -> LedgerError:
     process = NodeProcess(layout.node_folder(node))
     if not process.folder.is_dir():
         gone = LedgerError(Code.DATA_MISSING, f"{process.folder} is gone")
-        code, sentence, advice = gone.code, gone.message, gone.next_step
+        code, sentence, advice, needs_replacement = gone.code, gone.message, gone.next_step, True
     elif report := _report(process, since_us):
-        code, sentence, advice = report
+        code, sentence, advice, needs_replacement = report
         sentence += f" Its log is {process.log}."
     else:
         detail = f"{node.name} stopped; its log {process.log} ends: {process.log_tail().strip()}"
         return LedgerError(Code.INTERNAL, detail)
     keys = process.folder / "keys"
     advice += commands_to_mend(
-        code, advice, node.name, keys=keys, genesis=layout.genesis, devnet=layout.path
+        code,
+        node.name,
+        needs_replacement=needs_replacement,
+        keys=keys,
+        genesis=layout.genesis,
+        devnet=layout.path,
     )
     advice = fill_in(
         advice,
@@ -59,8 +64,8 @@ def why_stopped(layout: Layout, node: NodeEntry, since_us: int) -> LedgerError:
     return NodeStopped(code, f"{node.name} stopped. {sentence}", advice)
 
 
-def _report(process: NodeProcess, since_us: int) -> tuple[Code, str, str] | None:
-    """Returns the code, sentence and advice with which this run ended; None after a crash.
+def _report(process: NodeProcess, since_us: int) -> tuple[Code, str, str, bool] | None:
+    """Returns this run's code, sentence, advice and `needs_replacement`; None after a crash.
 
     They are read from the log: last_exit.json is in the data folder, which may be what is missing.
     """
@@ -68,5 +73,6 @@ def _report(process: NodeProcess, since_us: int) -> tuple[Code, str, str] | None
         with suppress(ValueError, KeyError, TypeError):  # most lines are no report
             line = json.loads(text)
             if datetime.fromisoformat(line["time"]).timestamp() * 1e6 >= since_us:
-                return Code(line["code"]), str(line["sentence"]), str(line["next_step"])
+                sentence, advice = str(line["sentence"]), str(line["next_step"])
+                return Code(line["code"]), sentence, advice, line["needs_replacement"] is True
     return None

@@ -27,7 +27,7 @@ from twinledger.node.logs import configure_logs
 from twinledger.node.open_files import raise_limit
 from twinledger.node.remedies import commands_to_initialise, commands_to_mend
 from twinledger.node.running import RunningNode
-from twinledger.storage.disk.failure import StorageFailure
+from twinledger.storage.disk.failure import DataDamaged, StorageFailure
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.last_exit import LastExit
 
@@ -109,7 +109,11 @@ def run(
         last_exit = _last_exit_of(error)
     node, keys = configuration.node, configuration.keys.folder
     commands = commands_to_mend(
-        last_exit.code, last_exit.next_step, node.id, keys=keys, genesis=node.genesis
+        last_exit.code,
+        node.id,
+        needs_replacement=last_exit.needs_replacement,
+        keys=keys,
+        genesis=node.genesis,
     )
     last_exit = replace(last_exit, next_step=fill_in(last_exit.next_step, node_toml=config_path))
     return _report(last_exit, fill_in(commands, node_toml=config_path))
@@ -177,7 +181,10 @@ def _last_exit_of(error: BaseException) -> LastExit:
     if not isinstance(error, LedgerError):
         error = LedgerError(Code.INTERNAL, f"{type(error).__name__}: {summary_of(error)}")
     exit_code = _EXIT_CODES.get(error.code, EX_SOFTWARE)
-    return LastExit(error.code, error.message, error.next_step, exit_code, machine_us())
+    needs_replacement = isinstance(error, DataDamaged) and error.remedy.needs_replacement
+    return LastExit(
+        error.code, error.message, error.next_step, exit_code, machine_us(), needs_replacement
+    )
 
 
 def _report(last_exit: LastExit, commands: str) -> int:
@@ -187,6 +194,6 @@ def _report(last_exit: LastExit, commands: str) -> int:
         if sys.stderr.isatty():
             sys.stderr.write(f"{text}\n")
         else:
-            fields = {name: getattr(last_exit, name) for name in ("code", "sentence", "next_step")}
-            logger.error("%s", text, extra=fields)
+            names = ("code", "sentence", "next_step", "needs_replacement")
+            logger.error("%s", text, extra={name: getattr(last_exit, name) for name in names})
     return int(last_exit.exit_code)

@@ -10,7 +10,6 @@ from twinledger.files.user_files import read_file
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk.failure import REPLACE_NODE
 
 _REPLACING: Final = (
     "To replace it, run these commands. Most of the nodes must be up;"
@@ -20,9 +19,9 @@ _REPLACING: Final = (
 
 def commands_to_mend(
     code: str,
-    next_step: str,
     node_id: str,
     *,
+    needs_replacement: bool,
     keys: Path,
     genesis: Path,
     devnet: Path | None = None,
@@ -31,15 +30,15 @@ def commands_to_mend(
 
     Args:
         code: The failure's code.
-        next_step: Its advice.
         node_id: The node that failed.
+        needs_replacement: Whether the failure says so itself; the code of damaged data does not.
         keys: Its key folder.
         genesis: Its genesis file.
         devnet: The devnet that it belongs to, which then starts its replacement.
     """
     if code == Code.KEY_MISSING and paths.exists(transport_files(keys)[0]):
         return f"\nTo give it new keys: {Step.ROTATE_SIGNING_KEYS}"
-    if code in (Code.DATA_MISSING, Code.KEY_MISSING, Code.DIVERGED) or next_step == REPLACE_NODE:
+    if needs_replacement or code in (Code.DATA_MISSING, Code.KEY_MISSING, Code.DIVERGED):
         steps = _replacement(node_id, genesis, devnet)
         return f"\n{_REPLACING}" + "".join(f"\n  {n}. {step}" for n, step in enumerate(steps, 1))
     return ""

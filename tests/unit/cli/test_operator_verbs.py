@@ -3,6 +3,7 @@
 import json
 import re
 import time
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,8 @@ from tests.unit.cli.test_twin import sent
 from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.client import Identity, OutcomeUnknown, SignedTransaction
 from twinledger.client.sending.sender import Sender
+from twinledger.node.main import _last_exit_of
+from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, Remedy, damaged
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.last_exit import LastExit, write_last_exit
 from twinledger.v1.consortium_service_pb2 import IdentityRecord
@@ -127,6 +130,18 @@ def test_a_node_that_is_down_reports_why_it_stopped(run: Run, genesis: Path, fol
     assert displayed.exit_code == 1
     assert "The disk is full." in displayed.stdout
     assert "Make room." in displayed.stdout
+
+
+@pytest.mark.parametrize(("remedy", "replaced"), [(REPLACE_NODE, True), (REBUILD_CHAIN, False)])
+def test_the_commands_for_damaged_data_do_not_depend_on_how_the_advice_was_worded(
+    run: Run, genesis: Path, folder: Path, remedy: Remedy, replaced: bool
+) -> None:
+    run("node", "init", "--id", "utility-1", "--genesis", genesis, "--dir", folder)
+    last = replace(_last_exit_of(damaged("A byte flipped", remedy)), next_step="Other words.")
+    write_last_exit(folder / "data" / "last_exit.json", last)
+    status = run("node", "status", "--config", folder / "node.toml", "--timeout", "0.1")
+    assert "Other words." in status.stdout
+    assert ("consortium replace-node utility-1" in status.stdout) == replaced
 
 
 def test_a_node_must_be_named_by_exactly_one_option(run: Run) -> None:

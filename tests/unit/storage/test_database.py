@@ -80,9 +80,10 @@ FILE_TOO_LARGE = """
 import resource, sys
 from pathlib import Path
 from twinledger.storage.disk.database import Database
+from twinledger.storage.disk.failure import REPLACE_NODE
 from twinledger.storage.disk.failure import StorageFailure
 
-database = Database(Path(sys.argv[1]), "", create=True, cache_bytes=1 << 20)
+database = Database(Path(sys.argv[1]), REPLACE_NODE, create=True, cache_bytes=1 << 20)
 resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
 try:
     for number in range(10):
@@ -112,7 +113,7 @@ from pathlib import Path
 from twinledger.storage.disk.failure import OutOfFiles
 from twinledger.storage.disk.database import WRITE_BUFFER_BYTES, Database
 
-database = Database(Path(sys.argv[1]), "", create=True, cache_bytes=1 << 20)
+database = Database(Path(sys.argv[1]), REPLACE_NODE, create=True, cache_bytes=1 << 20)
 before = resource.getrlimit(resource.RLIMIT_NOFILE)
 resource.setrlimit(resource.RLIMIT_NOFILE, (3, before[1]))
 number, half = 0, bytes(WRITE_BUFFER_BYTES // 2)

@@ -12,7 +12,7 @@ from twinledger.ledger.heads.note import encode_note
 from twinledger.ledger.keys import SigningKey
 from twinledger.storage.disk.database import Database
 from twinledger.storage.heads.book import MAX_EVIDENCE, HeadBook
-from twinledger.storage.heads.records import encode_seen
+from twinledger.storage.heads.records import MOVE_HEADS, encode_seen
 
 ORIGIN = f"twinledger/{'ab' * 32}"
 KEY = SigningKey.load(bytes(32))
@@ -127,7 +127,7 @@ def test_a_book_that_is_gone_is_made_anew(tmp_path: Path) -> None:
     ],
 )
 def test_an_unreadable_record_stops_the_node(path: Path, key: bytes, record: bytes) -> None:
-    database = Database(path, "", cache_bytes=1 << 20)
+    database = Database(path, MOVE_HEADS, cache_bytes=1 << 20)
     database.write([(key, record)], sync=True)
     database.close()
     with pytest.raises(LedgerError) as raised:

@@ -105,7 +105,13 @@ def _last_exit(config: Path) -> dict[str, Any] | None:
     last = DataFolder.last_exit(node.data_dir)
     if last is None:
         return None
-    commands = commands_to_mend(last.code, last.next_step, node.id, keys=keys, genesis=node.genesis)
+    commands = commands_to_mend(
+        last.code,
+        node.id,
+        needs_replacement=last.needs_replacement,
+        keys=keys,
+        genesis=node.genesis,
+    )
     return asdict(last) | {"next_step": completed(last.next_step + commands)}
 
 

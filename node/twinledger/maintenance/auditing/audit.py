@@ -33,7 +33,7 @@ from twinledger.storage.chain.records import (
 )
 from twinledger.storage.chain.store import KEPT_HEIGHTS
 from twinledger.storage.disk.database import Database, View
-from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE
+from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, Remedy
 from twinledger.storage.folder.copy import copy_folder, held, work_folder
 from twinledger.storage.folder.record import FolderRecord, decode_boot, decode_folder
 from twinledger.storage.heads.records import MOVE_HEADS
@@ -163,7 +163,7 @@ class _Audit:
                 if store is not None:
                     store.close()
 
-    def _open_store(self, name: str, remedy: str) -> Database | None:
+    def _open_store(self, name: str, remedy: Remedy) -> Database | None:
         try:
             return Database(self.folder / name, remedy, cache_bytes=_CACHE_BYTES)
         except LedgerError as error:

@@ -16,7 +16,7 @@ import plyvel
 from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.disk.failure import OutOfFiles, StorageFailure, damaged, os_failure
+from twinledger.storage.disk.failure import OutOfFiles, Remedy, StorageFailure, damaged, os_failure
 
 Changes = Iterable[tuple[bytes, bytes | None]]
 """Keys with their new values, in order; None deletes."""
@@ -34,7 +34,7 @@ WRITE_BUFFER_BYTES: Final = 8 << 20
 class View:
     """Read access to one state of the database: the current one, or a snapshot."""
 
-    def __init__(self, source: Any, name: str, remedy: str) -> None:
+    def __init__(self, source: Any, name: str, remedy: Remedy) -> None:
         """`source` is a plyvel database or snapshot; `name` and `remedy` go into errors."""
         self._source = source
         self._name = name
@@ -94,7 +94,9 @@ class View:
 class Snapshot(View):
     """The database as it was at one moment. It keeps old files on disk until it is closed."""
 
-    def __init__(self, source: Any, name: str, remedy: str, check_read: CheckRead | None) -> None:
+    def __init__(
+        self, source: Any, name: str, remedy: Remedy, check_read: CheckRead | None
+    ) -> None:
         """Use `Database.snapshot` instead."""
         super().__init__(source, name, remedy)
         self._check_read = check_read
@@ -120,7 +122,9 @@ class Snapshot(View):
 class Database(View):
     """One LevelDB. Any thread may read; one thread at a time may write."""
 
-    def __init__(self, path: Path, remedy: str, *, create: bool = False, cache_bytes: int) -> None:
+    def __init__(
+        self, path: Path, remedy: Remedy, *, create: bool = False, cache_bytes: int
+    ) -> None:
         """Opens the database in a folder. Creates it if, and only if, `create` is set.
 
         Raises:
@@ -223,7 +227,7 @@ def folder_exists(path: Path) -> bool:
 
 
 def _translated(
-    error: Exception, name: str, remedy: str, action: str
+    error: Exception, name: str, remedy: Remedy, action: str
 ) -> LedgerError | StorageFailure:
     """Translates LevelDB's error, whose kinds differ only in their text."""
     text = error.args[0].decode(errors="replace") if error.args else repr(error)

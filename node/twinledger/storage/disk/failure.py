@@ -11,17 +11,28 @@ marked them clean, so that a second fsync succeeds over lost data (Rebello et al
 import errno
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 
-REPLACE_NODE: Final = (
+
+@dataclass(frozen=True, slots=True)
+class Remedy:
+    """What mends damaged data: the advice to the operator, and whether it takes a new node."""
+
+    advice: str
+    needs_replacement: bool = False
+
+
+REPLACE_NODE: Final = Remedy(
     "This node must not vote again with this folder: it could contradict what it has acknowledged. "
     "Keep the folder for inspection and let the node join anew with a new id and an empty folder "
-    "(docs/operations/replace.md)."
+    "(docs/operations/replace.md).",
+    needs_replacement=True,
 )
-REBUILD_CHAIN: Final = (
+REBUILD_CHAIN: Final = Remedy(
     "Nothing is lost: move the folder 'chain' out of the data folder and start the node again; "
     "it rebuilds the chain from its log."
 )
@@ -110,17 +121,17 @@ def as_storage_failure(action: str) -> Iterator[None]:
 class DataDamaged(LedgerError):  # noqa: N818 - named as its code is
     """DATA_DAMAGED with its own next step: a damaged chain is rebuilt, a damaged log is not."""
 
-    def __init__(self, detail: str, remedy: str) -> None:
-        """`detail` names the damage; `remedy` is the advice to the operator."""
+    def __init__(self, detail: str, remedy: Remedy) -> None:
+        """`detail` names the damage."""
         super().__init__(Code.DATA_DAMAGED, detail)
-        self._remedy = remedy
+        self.remedy = remedy
 
     @property
     def next_step(self) -> str:
         """The advice to the operator."""
-        return self._remedy
+        return self.remedy.advice
 
 
-def damaged(detail: str, remedy: str = REPLACE_NODE) -> DataDamaged:
+def damaged(detail: str, remedy: Remedy = REPLACE_NODE) -> DataDamaged:
     """Returns the error that stops the node; `detail` is a sentence without its full stop."""
     return DataDamaged(detail, remedy)

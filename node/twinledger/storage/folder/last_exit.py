@@ -30,6 +30,8 @@ class LastExit:
     exit_code: int
     time_us: int
     """Microseconds since 1970."""
+    needs_replacement: bool = False
+    """Whether the data is damaged so that only a new node helps."""
 
     def shortened(self) -> Self:
         """Returns a copy whose texts are certain to fit into the file."""
@@ -39,6 +41,7 @@ class LastExit:
             self.next_step[:_TEXT_CHARACTERS],
             self.exit_code,
             self.time_us,
+            self.needs_replacement,
         )
 
 

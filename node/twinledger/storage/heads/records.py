@@ -16,7 +16,7 @@ from typing import Final
 from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
 from twinledger.ledger.heads.cosignature import Cosignature
 from twinledger.ledger.heads.evidence import SignedHead, decode_evidence
-from twinledger.storage.disk.failure import damaged
+from twinledger.storage.disk.failure import Remedy, damaged
 
 NEWEST_KEY: Final = b"c"
 EVIDENCE_PREFIX: Final = b"e"
@@ -24,7 +24,7 @@ MEMBERS_PREFIX: Final = b"m"
 CHANGE_PREFIX: Final = b"s"
 SEEN_PREFIX: Final = b"w"
 
-MOVE_HEADS: Final = (
+MOVE_HEADS: Final = Remedy(
     "Nothing that was certified is lost: move the folders 'heads' and 'chain' out of the data "
     "folder and start the node again; it rebuilds the chain from its log and asks the other nodes "
     "for the certificates."
