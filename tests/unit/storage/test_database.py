@@ -110,7 +110,7 @@ def test_other_disk_failures_are_distinguished_from_a_full_disk(tmp_path: Path) 
 NO_MORE_FILES = """
 import resource, sys
 from pathlib import Path
-from twinledger.storage.disk.failure import OutOfFiles
+from twinledger.storage.disk.failure import REPLACE_NODE, OutOfFiles
 from twinledger.storage.disk.database import WRITE_BUFFER_BYTES, Database
 
 database = Database(Path(sys.argv[1]), REPLACE_NODE, create=True, cache_bytes=1 << 20)
