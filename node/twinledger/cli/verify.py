@@ -18,13 +18,13 @@ from twinledger.cli.verify_page import InputFile, Inputs
 from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import CHAIN_ID_SIZE
+from twinledger.ledger.untrusted import legible
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verify_bundle
-from twinledger.proofs.wording.phrases import printable
 from twinledger.twins import state_kinds
 
 _FAILURES: Final = {
@@ -142,7 +142,7 @@ def _reporting_failure(*, as_json: bool) -> Iterator[None]:
         yield
     except LedgerError as failure:
         context = click.get_current_context()
-        error = LedgerError(failure.code, printable(failure.detail))  # it may quote the file
+        error = LedgerError(failure.code, legible(failure.detail))  # it may quote the file
         summary = [_FAILURES.get(error.code, _FAILED)]
         if error.code is not Code.PROOF_TRUNCATED:  # that file is evidence against the recovery
             summary.append(_NO_VERDICT)
@@ -193,7 +193,7 @@ def _print(proven: Proven) -> None:
 
 
 def _section(title: str, lines: Iterable[str]) -> str:
-    return "\n".join([title, *(f"  {printable(line)}" for line in lines)])
+    return "\n".join([title, *(f"  {legible(line)}" for line in lines)])
 
 
 def _details(proven: Proven) -> Iterator[str]:

@@ -12,14 +12,14 @@ from collections.abc import Sequence
 from typing import Any
 
 from twinledger.consortium.members import Member
-from twinledger.ledger import names
+from twinledger.ledger.untrusted import excerpt
 
 
 def describe_duplicate(members: Sequence[Member]) -> str:
     """Describes a name or a key that occurs twice among the members; empty if none does."""
     name = doubled([member.name for member in members])
     if name is not None:
-        return f"the member {names.excerpt(name)} appears twice"
+        return f"the member {excerpt(name)} appears twice"
     # Admins and nodes must not share keys either: a key has one owner and one purpose.
     admins = [admin.public_key for member in members for admin in member.admins]
     nodes = [node for member in members for node in member.nodes]

@@ -9,5 +9,6 @@ agreed state), ``names``, ``values`` and ``limits`` (the content of operations),
 and ``transaction`` (building and signing), ``block``, ``header`` and ``receipt`` (the chain),
 ``state`` (the interface that operations read and write), ``trees`` (Merkle trees and their proofs)
 and ``heads`` (the statements that members sign). ``json_form`` is the JSON dialect; ``key_file``,
-``key_proof`` and ``read_token`` are small formats of their own.
+``key_proof`` and ``read_token`` are small formats of their own. ``untrusted`` escapes and shortens
+foreign text for every layer.
 """

@@ -7,14 +7,10 @@ means and what to do about it.
 
 from __future__ import annotations
 
-import json
-import re
-
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.steps import without_forged_commands
 
-__all__ = ["Code", "LedgerError", "invariant", "printable", "quote_node", "summary_of"]
+__all__ = ["Code", "LedgerError", "invariant", "summary_of"]
 
 
 class LedgerError(Exception):
@@ -56,25 +52,6 @@ class LedgerError(Exception):
 def summary_of(error: BaseException) -> str:
     """Returns the text of any exception, without advice that is meant for another reader."""
     return error.summary if isinstance(error, LedgerError) else str(error)
-
-
-def printable(text: str, length_max: int | None = None) -> str:
-    """Returns untrusted text on one line that cannot control a terminal.
-
-    Characters that do not print are escaped as in JSON. A result longer than `length_max` is cut
-    to that length, and ends in three dots.
-    """
-    if length_max is not None:
-        text = text[: length_max + 1]
-    if not text.isprintable():
-        text = "".join(each if each.isprintable() else json.dumps(each)[1:-1] for each in text)
-    return text if length_max is None or len(text) <= length_max else f"{text[: length_max - 3]}..."
-
-
-def quote_node(text: str, length_max: int) -> str:
-    """Returns a node's words so that they cannot pass for a line or a command of this program."""
-    # A run of spaces could wrap what follows onto a line of its own.
-    return without_forged_commands(re.sub(" +", " ", printable(text, length_max)))
 
 
 def invariant(condition: object, message: str) -> None:

@@ -365,8 +365,8 @@ def _from_base64(text: str, path: str) -> bytes:
 
 def join(path: str, key: str) -> str:
     """Returns the path of an object's entry. The key is untrusted: it is shortened and escaped."""
-    printable = json.dumps(key[: values.MAX_KEY_BYTES])[1:-1]
-    return f"{path}.{printable}" if path else printable
+    step = json.dumps(key[: values.MAX_KEY_BYTES])[1:-1]
+    return f"{path}.{step}" if path else step
 
 
 def refuse(path: str, problem: str, code: Code = Code.BAD_REQUEST) -> NoReturn:

@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import NewType
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
 
 TwinId = NewType("TwinId", str)
 MemberName = NewType("MemberName", str)
@@ -32,9 +33,6 @@ _LABEL = r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?"
 _ADDRESS = re.compile(rf"({_LABEL}(?:\.{_LABEL})*|\[[0-9A-Fa-f:.]{{2,45}}\]):([1-9][0-9]{{0,4}})")
 _MAX_HOST = 253
 _MAX_PORT = 65_535
-
-_EXCERPT_LENGTH = 40
-_PLAIN = frozenset(range(0x20, 0x7F)) - frozenset(b"'\\")
 
 
 class Section(StrEnum):
@@ -123,19 +121,3 @@ def is_address(text: str) -> bool:
     """Returns whether a text is a host:port that could be dialled."""
     match = _ADDRESS.fullmatch(text)
     return match is not None and len(match[1]) <= _MAX_HOST and int(match[2]) <= _MAX_PORT
-
-
-def quoted(text: str | bytes) -> str:
-    """Returns an untrusted text or key, escaped and in quotes. Different ones never look alike."""
-    return f"'{escaped(text)}'"
-
-
-def escaped(text: str | bytes) -> str:
-    """Returns an untrusted text or key in printable ASCII. Different ones never look alike."""
-    raw = text.encode("utf-8", "surrogatepass") if isinstance(text, str) else text
-    return "".join([chr(byte) if byte in _PLAIN else f"\\x{byte:02x}" for byte in raw])
-
-
-def excerpt(text: str) -> str:
-    """Returns an untrusted text for an error: ASCII, quoted, shortened. Not for proven content."""
-    return ascii(text if len(text) <= _EXCERPT_LENGTH else text[:_EXCERPT_LENGTH] + "...")

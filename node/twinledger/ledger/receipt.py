@@ -13,7 +13,8 @@ from enum import StrEnum
 from typing import Any, Final, cast
 
 from twinledger.ledger.canonical import CanonicalValue, decode, encode
-from twinledger.ledger.errors import Code, LedgerError, printable
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
 
 FORMAT = 1
 NO_OPERATION = -1

@@ -16,7 +16,8 @@ from twinledger.consensus import Entry, Index, NodeId, Persist
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import excerpt, is_name
+from twinledger.ledger.names import is_name
+from twinledger.ledger.untrusted import excerpt
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid, check_follows
 from twinledger.storage.disk.failure import as_storage_failure
 from twinledger.storage.disk.room import RESERVE_BYTES

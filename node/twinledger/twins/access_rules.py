@@ -17,6 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.roles import Role
+from twinledger.ledger.untrusted import excerpt
 from twinledger.v1 import access_pb2
 
 PolicyPath = NewType("PolicyPath", str)
@@ -70,7 +71,7 @@ class Subject:
         """Parses a subject, or raises BAD_SUBJECT."""
         parts = _SUBJECT.fullmatch(text)
         if parts is None:
-            raise LedgerError(Code.BAD_SUBJECT, names.excerpt(text))
+            raise LedgerError(Code.BAD_SUBJECT, excerpt(text))
         member, identity = parts["member"], parts["identity"]
         role = parts["role"] or parts["any_role"]
         return cls(
@@ -159,7 +160,7 @@ def read_path(text: str, max_depth: int) -> PolicyPath:
         return PolicyPath(text)
     section, _, rest = text.partition("/")
     if not section or section not in _TOPS:
-        raise LedgerError(Code.BAD_POLICY_PATH, names.excerpt(text))
+        raise LedgerError(Code.BAD_POLICY_PATH, excerpt(text))
     try:
         if section == RELATIONSHIPS:
             _check_relationship(rest)
@@ -232,7 +233,7 @@ def _read_permissions(numbers: Iterable[int], path: PolicyPath) -> Permission:
         if permission is None or permission in permissions:
             raise LedgerError(Code.BAD_RULE, f"permission {number} is unknown, or named twice")
         if not _can_apply(permission, path):
-            where = names.excerpt(path) if path else "the whole twin"
+            where = excerpt(path) if path else "the whole twin"
             raise LedgerError(Code.BAD_RULE, f"there is nothing to {permission.name} at {where}")
         permissions |= permission
     if not permissions:

@@ -47,6 +47,7 @@ from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, Section, TwinId
 from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
+from twinledger.ledger.untrusted import quoted
 from twinledger.twins import tallies
 from twinledger.twins.policy import POLICIES, Policy
 from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, TwinRecord
@@ -270,7 +271,7 @@ def _unknown(key: bytes, refusal: Code) -> LedgerError:
 
 
 def _displayed(key: bytes) -> str:
-    return names.quoted(key[:256])
+    return quoted(key[:256])
 
 
 # Between records of the state and leaves of twins' trees.

@@ -10,7 +10,7 @@ import pytest
 
 from tests.unit.ledger.refusals import refused
 from twinledger.ledger.catalogue import CATALOGUE, REJECTIONS
-from twinledger.ledger.error_page import render
+from twinledger.ledger.catalogue.page import render
 from twinledger.ledger.errors import Code, LedgerError, invariant, summary_of
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "errors.md"

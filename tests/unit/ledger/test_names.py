@@ -8,6 +8,7 @@ from tests.unit.ledger.refusals import refused
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import IdentityName
+from twinledger.ledger.untrusted import excerpt
 
 GOOD: list[tuple[Callable[[str], str], str]] = [
     (names.twin_id, "p"),
@@ -83,8 +84,8 @@ def test_an_identity_belongs_to_the_member_before_the_slash():
 
 
 def test_foreign_text_is_displayed_as_short_ascii():
-    assert names.excerpt("é\n") == r"'\xe9\n'"
-    assert len(names.excerpt("x" * 10_000)) < 50
+    assert excerpt("é\n") == r"'\xe9\n'"
+    assert len(excerpt("x" * 10_000)) < 50
 
 
 @pytest.mark.parametrize(

@@ -28,13 +28,14 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.transaction import Signer
+from twinledger.ledger.untrusted import legible_quote
 from twinledger.proofs.building.histories import history_claim
 from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import trusted_head, verify
 from twinledger.proofs.wording.operations import ACTIONS, complete, describe
-from twinledger.proofs.wording.phrases import moment, quote, value
+from twinledger.proofs.wording.phrases import moment, value
 from twinledger.proofs.wording.summaries import _nothing
 from twinledger.twins.records import Property, Relationship
 from twinledger.v1.operation_pb2 import Operation
@@ -207,7 +208,10 @@ def test_no_text_leaves_its_quotes(text: str):
     ) == ('set "\'s " to ", set "\'s m to a table of 1 entry and set "\'s l to {": "}')
     assert words.isprintable()
     assert not re.search("  |''|[`\u201d\uff02\u02ba\u3164\u05d0\u0301]", words)
-    assert quote(text).encode("latin-1", "backslashreplace").decode("unicode_escape")[1:-1] == text
+    assert (
+        legible_quote(text).encode("latin-1", "backslashreplace").decode("unicode_escape")[1:-1]
+        == text
+    )
 
 
 def test_values_keep_their_type_and_ordinary_letters_stay_readable():

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import click
 
-from twinledger.ledger.errors import printable
 from twinledger.ledger.json_form import to_json
+from twinledger.ledger.untrusted import printable
 from twinledger.proofs.checking import rendering
 
 COLUMN_WIDTH_MAX: Final = 80

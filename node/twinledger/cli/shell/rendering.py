@@ -7,7 +7,7 @@ from typing import Any, Final
 from twinledger.cli.shell.output import COLUMN_WIDTH_MAX
 from twinledger.client import Operation, PropertyValue
 from twinledger.ledger import json_form
-from twinledger.ledger.errors import printable
+from twinledger.ledger.untrusted import printable, shortened
 from twinledger.proofs.wording.operations import describe
 from twinledger.v1 import access_pb2
 
@@ -34,7 +34,7 @@ def value_text(value: PropertyValue, *, full: bool) -> str:
 def operations_text(operations: Iterable[Operation], *, full: bool) -> str:
     """Returns a summary such as `update flow=13.0`, shortened unless `full` is set."""
     text = "; ".join(_operation_text(each, full) for each in operations)
-    return _shortened(text, _SUMMARY_LENGTH_MAX, full)
+    return _cell(text, _SUMMARY_LENGTH_MAX, full)
 
 
 def _operation_text(operation: Operation, full: bool) -> str:
@@ -58,15 +58,13 @@ def _change_text(change: dict[str, Any], full: bool) -> str:
 
 
 def _json_text(content: Any, full: bool) -> str:
-    return _shortened(json.dumps(content, ensure_ascii=False), COLUMN_WIDTH_MAX, full)
+    return _cell(json.dumps(content, ensure_ascii=False), COLUMN_WIDTH_MAX, full)
 
 
-def _shortened(text: str, length_max: int, full: bool) -> str:
+def _cell(text: str, length_max: int, full: bool) -> str:
     text = printable(text)
-    if full or len(text) <= length_max:
-        return text
     note = f"... ({len(text):,} characters, see --full)"
-    return text[: length_max - len(note)] + note
+    return text if full else shortened(text, length_max, note)
 
 
 def read_warnings(operations: Iterable[Operation]) -> list[str]:

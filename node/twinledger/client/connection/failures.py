@@ -25,7 +25,8 @@ from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError, quote_node
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import from_node
 from twinledger.v1 import ledger_service_pb2
 
 Answer = TypeVar("Answer")
@@ -225,7 +226,7 @@ def from_rpc(error: grpc.aio.AioRpcError, address: str) -> LedgerError:
             info = error_details_pb2.ErrorInfo()
             if detail.Unpack(info) and info.domain == DOMAIN:
                 return _from_info(info, status)
-    description = quote_node(
+    description = from_node(
         f"{address}: {error.details() or error.code().name}", _MESSAGE_LENGTH_MAX
     )
     if (error.details() or "").startswith(_NEVER_SENT):
@@ -282,10 +283,10 @@ def _from_info(info: error_details_pb2.ErrorInfo, status: status_pb2.Status | No
 
 def _build(code: str, message: str, retry_after_us: int) -> LedgerError:
     retry_after_us = min(max(0, retry_after_us), _RETRY_AFTER_US_MAX)
-    message = quote_node(message, _MESSAGE_LENGTH_MAX)
+    message = from_node(message, _MESSAGE_LENGTH_MAX)
     if code not in Code.__members__:
         # A newer node may know reasons that this client does not.
-        detail = quote_node(f"unknown code {code}: {message}", _MESSAGE_LENGTH_MAX)
+        detail = from_node(f"unknown code {code}: {message}", _MESSAGE_LENGTH_MAX)
         return LedgerError(Code.INTERNAL, detail, retry_after_us)
     # Strip the code's sentence, because LedgerError prepends it again.
     sentence = CATALOGUE[Code(code)].sentence

@@ -6,10 +6,11 @@ from enum import StrEnum
 from typing import Final
 
 from twinledger.arguments.checking import checked_methods
-from twinledger.ledger.errors import LedgerError, quote_node
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.receipt import Receipt, Refusal
 from twinledger.ledger.transaction import TransactionId, transaction_id
+from twinledger.ledger.untrusted import from_node
 from twinledger.ledger.wire import read_message
 from twinledger.v1 import block_pb2, ledger_service_pb2, operator_service_pb2, transaction_pb2
 
@@ -261,4 +262,4 @@ class NodeStatus:
 
 def warnings_of(texts: Iterable[str]) -> tuple[str, ...]:
     """Returns a node's warnings, each safe to print."""
-    return tuple(quote_node(text, _WARNING_LENGTH_MAX) for text in texts)
+    return tuple(from_node(text, _WARNING_LENGTH_MAX) for text in texts)

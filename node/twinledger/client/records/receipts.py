@@ -7,9 +7,10 @@ from typing import Any, Final
 
 from twinledger.arguments.checking import checked_fields, checked_methods
 from twinledger.arguments.forms import Count
-from twinledger.ledger.errors import Code, LedgerError, quote_node
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.receipt import DETAIL_LENGTH_MAX, Event, EventKind, Outcome
+from twinledger.ledger.untrusted import from_node
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 
@@ -108,8 +109,8 @@ class TransactionReceipt:
             outcome=outcome,
             events=events,
             block_time_us=message.block_time_us,
-            code=quote_node(message.code, DETAIL_LENGTH_MAX) or None,
-            detail=quote_node(message.detail, DETAIL_LENGTH_MAX) or None,
+            code=from_node(message.code, DETAIL_LENGTH_MAX) or None,
+            detail=from_node(message.detail, DETAIL_LENGTH_MAX) or None,
             failed_operation=message.failed_operation
             if message.HasField("failed_operation")
             else None,

@@ -30,6 +30,7 @@ from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits, limits_faul
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
+from twinledger.ledger.untrusted import excerpt
 
 FORMAT: Final = 1
 _JSON: Final = StrictJson(Code.GENESIS_INVALID)
@@ -135,7 +136,7 @@ class Genesis:
         admins = {str(admin.identity): admin.public_key for admin in self.admins}
         for line in self.signatures:
             if line.name not in admins:
-                raise LedgerError(Code.GENESIS_UNKNOWN_SIGNER, names.excerpt(line.name))
+                raise LedgerError(Code.GENESIS_UNKNOWN_SIGNER, excerpt(line.name))
             try:
                 keys.verify(admins[line.name], signed_bytes(self.chain_id), line.signature)
             except LedgerError:
@@ -171,7 +172,7 @@ def build(
     """
     for member in members:
         if len(member.nodes) != 1:
-            raise _JSON.refusal(f"member {names.excerpt(member.name)} needs exactly one node")
+            raise _JSON.refusal(f"member {excerpt(member.name)} needs exactly one node")
     raw = _draft_body(name, time_us, members, limits, rules)
     Genesis.parse(raw)
     return raw

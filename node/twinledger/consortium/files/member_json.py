@@ -20,6 +20,7 @@ from twinledger.ledger import keys, names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import MemberName
+from twinledger.ledger.untrusted import excerpt
 
 _NODE_FIELDS = (
     "id",
@@ -62,7 +63,7 @@ def read_member(json: StrictJson, value: Any, where: str) -> Member:
         raise json.refusal(f"{where} has more than {ADMINS_MAX} admins")
     twice = doubled([admin.name for admin in admins])
     if twice is not None:
-        raise json.refusal(f"the admin of {where} {names.excerpt(twice)} appears twice")
+        raise json.refusal(f"the admin of {where} {excerpt(twice)} appears twice")
     name, node = json.name(content["name"], f"{where}.name"), f"{where}.node"
     parsed = _node(json, content["node"], node)
     if not names.is_node_of(parsed.node_id, name):

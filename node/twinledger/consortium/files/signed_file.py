@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.consortium.files.strict_json import base64_bytes
-from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SIGNATURE_SIZE
+from twinledger.ledger.untrusted import excerpt
 
 MAX_BYTES: Final = 1_048_576
 _DASH: Final = "\u2014 ".encode()
@@ -80,4 +80,4 @@ def _line(raw: bytes, code: Code) -> SignatureLine:
         line = SignatureLine(name.decode(), signature)
         if line.encode() == raw:
             return line
-    raise LedgerError(code, f"{names.excerpt(raw.decode(errors='replace'))} is no signature line")
+    raise LedgerError(code, f"{excerpt(raw.decode(errors='replace'))} is no signature line")

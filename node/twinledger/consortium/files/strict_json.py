@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
 
 _KEY: Final = re.compile(r"[0-9a-f]{64}")
 _DEPTH_MAX: Final = 8
@@ -54,7 +55,7 @@ class StrictJson:
             # A JSON escape can denote half of a surrogate pair.
             raise self.refusal("a text in the file holds a lone surrogate") from None
         except ValueError as error:
-            raise self.refusal(f"the file is not JSON: {names.excerpt(str(error))}") from None
+            raise self.refusal(f"the file is not JSON: {excerpt(str(error))}") from None
         return value
 
     def _check_depth(self, text: str) -> None:
@@ -71,7 +72,7 @@ class StrictJson:
     def _no_doubles(self, pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         content = dict(pairs)
         if len(content) != len(pairs):
-            key_list = names.excerpt(", ".join(key for key, _ in pairs))
+            key_list = excerpt(", ".join(key for key, _ in pairs))
             raise self.refusal(f"a key appears twice among {key_list}")
         return content
 
@@ -89,7 +90,7 @@ class StrictJson:
                 raise self.refusal(f"{where} lacks {key}")
         for key in value:
             if key not in expected and key not in optional:
-                raise self.refusal(f"{where} holds the unknown key {names.excerpt(key)}")
+                raise self.refusal(f"{where} holds the unknown key {excerpt(key)}")
         return value
 
     def items(self, value: Any, where: str) -> list[Any]:

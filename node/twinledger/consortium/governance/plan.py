@@ -29,10 +29,11 @@ from twinledger.consortium.rules import (
     certificate_quorum,
 )
 from twinledger.consortium.storing import check_certified_without, check_distinct, check_quorum
-from twinledger.ledger import domains, names
+from twinledger.ledger import domains
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES, limits_fault
+from twinledger.ledger.untrusted import excerpt
 
 
 @dataclass(frozen=True, slots=True)
@@ -240,7 +241,7 @@ def _numbers(
 ) -> dict[str, int]:
     for name, value in changes:
         if name not in ranges:
-            raise LedgerError(Code.BAD_PROPOSAL, f"there is no rule or limit {names.excerpt(name)}")
+            raise LedgerError(Code.BAD_PROPOSAL, f"there is no rule or limit {excerpt(name)}")
         least, most = ranges[name]
         if not least <= value <= most:
             raise LedgerError(Code.BAD_PROPOSAL, f"{name} is from {least} to {most}")

@@ -39,6 +39,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.transaction import Signer
+from twinledger.ledger.untrusted import excerpt
 from twinledger.v1 import governance_pb2
 
 
@@ -64,7 +65,7 @@ class UpdateNode:
 def _read_update_node(message: governance_pb2.UpdateNode, _limits: Limits) -> UpdateNode:
     for address in (optional(message, "peer_address"), optional(message, "client_address")):
         if address is not None and not names.is_address(address):
-            raise _bad_node(f"{names.excerpt(address)} is not host:port")
+            raise _bad_node(f"{excerpt(address)} is not host:port")
     for key in (optional(message, "witness_key"), optional(message, "log_key")):
         if key is not None:
             keys.check_public_key(key)

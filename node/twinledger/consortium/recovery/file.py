@@ -18,11 +18,12 @@ from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.files.signed_file import SignatureLine, SignedFile
 from twinledger.consortium.files.strict_json import StrictJson
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
-from twinledger.ledger import domains, names
+from twinledger.ledger import domains
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
+from twinledger.ledger.untrusted import excerpt
 
 FORMAT: Final = 1
 MAX_BYTES: Final = 4 << 20
@@ -111,7 +112,7 @@ class RecoveryFile:
         file = SignedFile.parse(raw, Code.RECOVERY_INVALID, MAX_BYTES)
         twice = doubled([line.name for line in file.lines])
         if twice is not None:
-            raise _JSON.refusal(f"{names.excerpt(twice)} has signed it twice")
+            raise _JSON.refusal(f"{excerpt(twice)} has signed it twice")
         content = _JSON.fields(_JSON.load(file.body), "the file", _FIELDS)
         if _JSON.whole(content["format"], "format", 0, INT_MAX) != FORMAT:
             raise _JSON.refusal(f"this version reads format {FORMAT}")

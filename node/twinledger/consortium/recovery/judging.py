@@ -15,9 +15,10 @@ from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import RecoveryFile, signed_bytes
 from twinledger.consortium.witnesses import witness_set
-from twinledger.ledger import keys, names
+from twinledger.ledger import keys
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName
+from twinledger.ledger.untrusted import excerpt
 
 
 def judge(recovery: RecoveryFile, consortium: Consortium, chain_id: bytes) -> Consortium:
@@ -72,7 +73,7 @@ def signers(recovery: RecoveryFile, consortium: Consortium) -> frozenset[MemberN
         member = MemberName(line.name.partition("/")[0])
         public_key = _admin_keys(consortium, member).get(IdentityName(line.name))
         if public_key is None or member not in witnesses:
-            detail = f"{names.excerpt(line.name)} is no admin of a member that certified the fork"
+            detail = f"{excerpt(line.name)} is no admin of a member that certified the fork"
             raise LedgerError(Code.RECOVERY_SIGNER, detail)
         if member in members:
             raise LedgerError(Code.RECOVERY_SIGNER, f"two admins of {member} signed")

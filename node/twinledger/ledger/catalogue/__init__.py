@@ -4,8 +4,8 @@ The one table behind ``LedgerError.message``, the services' status codes and ``d
 each module here holds one of its sections. ``steps`` holds the commands that advice may name.
 
 A new error needs its name in ``codes`` and its entry in a section. Then regenerate the page with
-``python -m twinledger.ledger.error_page > docs/errors.md``. An operation may raise only the codes
-in `REJECTIONS`; any other becomes EXECUTION_FAULT.
+``python -m twinledger.ledger.catalogue.page > docs/errors.md``. An operation may raise only the
+codes in `REJECTIONS`; any other becomes EXECUTION_FAULT.
 """
 
 from twinledger.ledger.catalogue.admission import ADMISSION

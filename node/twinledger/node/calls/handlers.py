@@ -32,6 +32,7 @@ from google.rpc import error_details_pb2, status_pb2
 from twinledger.credentials.certificates import to_der
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, invariant
+from twinledger.ledger.untrusted import shortened_to_bytes
 from twinledger.node.calls.authentication import Authenticator, Caller
 from twinledger.node.calls.intake import CallSender, Intake, OpenCall
 from twinledger.node.calls.methods import Audience, Method, Service, declared_methods, handler_name
@@ -392,7 +393,8 @@ def _detached(error: LedgerError) -> LedgerError:
 
 async def abort(context: Context, refused: LedgerError) -> NoReturn:
     """Ends a call with an error: its code, message and next step, and when to retry."""
-    error = LedgerError(refused.code, _shortened(refused.detail), refused.retry_after_us)
+    detail = shortened_to_bytes(refused.detail, MAX_DETAIL_BYTES)  # it may quote a caller's text
+    error = LedgerError(refused.code, detail, refused.retry_after_us)
     entry = CATALOGUE[error.code]
     status = grpc.StatusCode[entry.status]
     details = status_pb2.Status(code=status.value[0], message=error.message)
@@ -409,14 +411,6 @@ async def abort(context: Context, refused: LedgerError) -> NoReturn:
         _attach(details, error_details_pb2.BadRequest(field_violations=[violation]))
     await context.abort(status, error.message, ((_STATUS_KEY, details.SerializeToString()),))
     raise refused  # abort never returns; this tells the type checker
-
-
-def _shortened(detail: str) -> str:
-    """Returns a detail that fits. It may quote a caller's text, of any length and script."""
-    raw = detail.encode()
-    if len(raw) <= MAX_DETAIL_BYTES:
-        return detail
-    return raw[:MAX_DETAIL_BYTES].decode(errors="ignore") + " [...]"
 
 
 def _attach(details: status_pb2.Status, detail: Message) -> None:

@@ -17,6 +17,7 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
+from twinledger.ledger.untrusted import exact_ascii, quoted
 from twinledger.proofs.block_paths import position_of
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import time_text
@@ -72,11 +73,11 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
             _check_value(header, each)
     statements = [
         f"{_after(header)} the state had {'nothing' if each.value is None else 'this'}"
-        f" at exactly {names.quoted(each.key)}."
+        f" at exactly {quoted(each.key)}."
         for each in claim.values
     ]
     values = {
-        names.escaped(each.key): None if each.value is None else each.value.hex()
+        exact_ascii(each.key): None if each.value is None else each.value.hex()
         for each in claim.values
     }
     return CheckedClaim(header, tuple(statements), (), {"values": values})

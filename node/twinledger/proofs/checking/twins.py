@@ -14,6 +14,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
+from twinledger.ledger.untrusted import quoted
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import CheckedClaim
@@ -47,7 +48,7 @@ def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
     consortium = read_consortium(header, claim.consortium)
     members = ", ".join(member.name for member in consortium.members)
     statements = (
-        f"The ledger of {names.quoted(consortium.name)} reached height {header.height}.",
+        f"The ledger of {quoted(consortium.name)} reached height {header.height}.",
         f"The block of that height is of {time_text(header.time_us)}.",
         f"Its members after that block: {members}.",
     )
@@ -94,7 +95,7 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
         None if claim.leaf is None else leaves.leaf_json(claim.leaf),
     )
     had = "had nothing" if leaf is None else "had this"
-    statements = (*introduction(header, twin), f"At exactly {names.quoted(key)} it {had}.")
+    statements = (*introduction(header, twin), f"At exactly {quoted(key)} it {had}.")
     facts = {"twin": twin_facts(twin), "key": key}
     return CheckedClaim(
         header, statements, (TRUTH_NOT_PROVEN, OTHERS_HIDDEN), {**facts, "leaf": leaf}
@@ -181,7 +182,7 @@ def whole_twin(
 
 def introduction(header: BlockHeader, twin: TwinRecord) -> tuple[str, ...]:
     """Returns the sentence that introduces a twin."""
-    model = f", model {names.quoted(twin.model)}" if twin.model else ""
+    model = f", model {quoted(twin.model)}" if twin.model else ""
     life = ", retired" if twin.retired else ""
     kind = f"owned by {twin.owner}{model}{life}"
     return (f"{_after(header)} twin {twin.twin_id} was at version {twin.version}, {kind}.",)

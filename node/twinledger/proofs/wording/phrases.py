@@ -12,21 +12,12 @@ from datetime import datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.untrusted import legible_quote
 
 TEXT_CHARACTERS_MAX: Final = 80
 """Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence."""
 _ITEMS_MAX: Final = 8
 _NAME: Final = re.compile(r"[A-Za-z0-9._:/-]{1,1100}")
-# Signs of units, then Latin, Greek, Cyrillic, Japanese, Chinese and Korean letters. All are
-# visible and run from left to right. A list, because Unicode's categories also admit blank
-# letters, letters that look like quotes, and scripts that reorder the words around them.
-_LETTERS: Final = (
-    r"\u00a3\u00a7\u00b0-\u00b3\u00b5\u20ac\u00c0-\u017f\u0391-\u03a1\u03a3-\u03ce\u0400-\u045f"
-    r"\u3041-\u3096\u30a1-\u30fc\u4e00-\u9fff\uac00-\ud7a3"
-)
-_UNPRINTABLE: Final = re.compile(rf"[^ -~{_LETTERS}]")
-# Two apostrophes look like a double quote, and a run of spaces can wrap into a line of its own.
-_MISLEADING: Final = re.compile(rf"""[^ -~{_LETTERS}]|["\\`]|(?<=')'|(?<= ) """)
 # Not strftime, whose names depend on the locale.
 _MONTHS: Final = (
     *("January", "February", "March", "April", "May", "June"),
@@ -34,24 +25,9 @@ _MONTHS: Final = (
 )
 
 
-def printable(line: str) -> str:
-    """Returns a line in which no character can control a terminal, hide, or reorder others."""
-    return _UNPRINTABLE.sub(_escape, line)
-
-
-def quote(text: str) -> str:
-    """Returns a whole untrusted text between double quotes. Different ones stay different."""
-    return f'"{_MISLEADING.sub(_escape, text)}"'
-
-
-def _escape(match: re.Match[str]) -> str:
-    code = ord(match[0])
-    return f"\\u{code:04x}" if code < 1 << 16 else f"\\U{code:08x}"
-
-
 def name(text: str) -> str:
     """Returns an id, a path or an address as it is; anything else is quoted."""
-    return text if _NAME.fullmatch(text) else quote(text)
+    return text if _NAME.fullmatch(text) else legible_quote(text)
 
 
 def names(texts: Iterable[str]) -> str:
@@ -74,10 +50,10 @@ def value(content: CanonicalValue) -> str:
     """Returns a property's value, or says what it is if it is too large for a sentence."""
     match content:
         case str() if len(content) > TEXT_CHARACTERS_MAX:
-            beginning = quote(content[:TEXT_CHARACTERS_MAX])
+            beginning = legible_quote(content[:TEXT_CHARACTERS_MAX])
             return f"a text of {len(content)} characters that begins {beginning}"
         case str():
-            return quote(content)
+            return legible_quote(content)
         case bytes():
             return f"{plural(len(content), 'byte', 'bytes')} of binary data"
         case Timestamp():
@@ -94,9 +70,8 @@ def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> st
         noun = "table" if isinstance(content, dict) else "list"
         return f"a {noun} of {plural(len(items), 'entry', 'entries')}"
     if isinstance(content, dict):
-        return (
-            "{" + ", ".join(f"{quote(key)}: {value(each)}" for key, each in content.items()) + "}"
-        )
+        entries = (f"{legible_quote(key)}: {value(each)}" for key, each in content.items())
+        return "{" + ", ".join(entries) + "}"
     return "[" + ", ".join(map(value, items)) + "]"
 
 

@@ -13,7 +13,7 @@ every command with `--json`. Codes are never renamed. A detail may follow the se
 answer to a call it is cut off after 512 bytes. This page is generated from the table in
 `twinledger.ledger.catalogue`, and a test checks that it is up to date:
 
-    python -m twinledger.ledger.error_page > docs/errors.md
+    python -m twinledger.ledger.catalogue.page > docs/errors.md
 """
 
 
