@@ -34,9 +34,9 @@ from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import trusted_head, verify
+from twinledger.proofs.wording.leaves import LEAF_WORDS
 from twinledger.proofs.wording.operations import ACTIONS, complete, describe
 from twinledger.proofs.wording.phrases import moment, value
-from twinledger.proofs.wording.summaries import _nothing
 from twinledger.twins.records import Property, Relationship
 from twinledger.v1.operation_pb2 import Operation
 
@@ -247,5 +247,7 @@ def test_a_rule_is_not_said_to_keep_out_those_whom_no_rule_binds():
 
 
 def test_an_absent_path_is_not_said_to_be_missing_from_a_table_above_it():
-    assert "stored under a shorter name" in _nothing("pump-7", "reported/limits/low")
-    assert "shorter name" not in _nothing("pump-7", "reported/limits")
+    assert "stored under a shorter name" in LEAF_WORDS["property"].absent(
+        "pump-7", "reported/limits/low"
+    )
+    assert "shorter name" not in LEAF_WORDS["property"].absent("pump-7", "reported/limits")

@@ -28,6 +28,9 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
 from twinledger.node.certifying.state_difference import state_difference
 from twinledger.proofs.verify import verify
+from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords
+from twinledger.proofs.wording.operations import complete
+from twinledger.proofs.wording.phrases import name, value
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.chain.record_names import name_record
@@ -73,6 +76,10 @@ NOTE = TwinLeafKind(
     check_name=names.relationship,
     indexes=(BY_TEXT,),
 )
+NOTE_WORDS = LeafWords(
+    present=lambda twin_id, note: f"the note {value(note['text'])} on {name(twin_id)}",
+    absent=lambda twin_id, key: f"no {name(key)} on {name(twin_id)}",
+)
 
 
 def write_notes(state: StateDraft, operation: Any, context: Context) -> Event:
@@ -93,6 +100,7 @@ def write_notes(state: StateDraft, operation: Any, context: Context) -> Event:
 def ledger(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Ledger]:
     """A pump with two notes; a third was deleted, and one has had another text."""
     monkeypatch.setattr(state_kinds, "TABLE", KindTable(*TABLE.kinds, NOTE))
+    monkeypatch.setitem(LEAF_WORDS, NOTE.name, NOTE_WORDS)
     monkeypatch.setitem(KINDS, "update_twin", replace(KINDS["update_twin"], apply=write_notes))
     ledger = Ledger(tmp_path)
     ledger.commit(create("pump", set_("flow", 1)))
@@ -154,6 +162,22 @@ def test_a_new_kind_and_its_index_survive_blocks_and_are_proven(ledger: Ledger):
 def test_a_new_kind_and_its_index_survive_a_snapshot(ledger: Ledger):
     with installed(ledger, snapshot_of(ledger)):
         check_notes(ledger)
+
+
+def test_a_new_kind_is_summarized_in_its_own_words_and_only_where_it_occurs(ledger: Ledger):
+    def summary(question: ask.Question) -> str:
+        return " ".join(verify(bundle(ledger, question), ledger.genesis.chain_id).summary)
+
+    ledger.commit(create("tank", set_("level", 1)))
+    assert 'held the note "new" on pump' in summary(ask.twin("pump"))
+    assert 'held the note "new" on pump' in summary(ask.twin_property("pump", "note/seal"))
+    assert "held no note/cap on pump" in summary(ask.twin_property("pump", "note/cap"))
+    assert "exactly 1 property and 0 relationships for it" in summary(ask.twin("tank"))
+
+
+def test_a_kind_without_words_is_refused():
+    with refused(Code.INTERNAL, "no words for note"):
+        complete(LEAF_WORDS, KindTable(*TABLE.kinds, NOTE).leaf_kinds)
 
 
 def test_a_new_kind_is_proven_only_to_its_readers(ledger: Ledger):

@@ -27,7 +27,7 @@ from twinledger.proofs.claims import (
     TwinClaim,
     TwinProof,
 )
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.leaves import count_leaves
 from twinledger.twins import state_kinds
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
@@ -64,14 +64,9 @@ def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
 def check_twin(claim: TwinClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of a whole twin."""
     header, twin, content = whole_twin(claim.id, claim.twin, claim.leaves, head)
-    *counts, last = [
-        plural(len(content[kind.plural]), kind.name, kind.plural)
-        for kind in state_kinds.TABLE.leaf_kinds
-    ]
-    count = f"{', '.join(counts)} and {last}"
     statements = (
         *introduction(header, twin),
-        f"It had exactly {count}: they are all in this file.",
+        f"It had exactly {count_leaves(content)}: they are all in this file.",
     )
     return CheckedClaim(
         header, statements, (TRUTH_NOT_PROVEN,), {"twin": {**twin_facts(twin), **content}}

@@ -4,5 +4,6 @@ A sentence says only what the bundle proves. Names and values are chosen by whoe
 transaction, so they enter a sentence only through ``phrases``.
 
 Read in this order: ``phrases`` (names, values and dates), ``operations`` (the words for each kind
-of operation), ``summaries`` (the sentences for each kind of claim).
+of operation), ``leaves`` (those for each kind of a twin's leaves), ``summaries`` (the sentences for
+each kind of claim).
 """

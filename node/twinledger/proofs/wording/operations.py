@@ -255,9 +255,9 @@ def _replace_node(message: governance_pb2.ReplaceNode) -> Actions:
 
 
 def complete(table: Mapping[str, Any], choices: Iterable[Any]) -> None:
-    """Raises INTERNAL unless the table has words for every choice of a protobuf `oneof`."""
+    """Raises INTERNAL unless the table has words under the `name` of every choice."""
     missing = [each.name for each in choices if each.name not in table]
-    invariant(not missing, f"{__name__} has no words for {', '.join(missing)}")
+    invariant(not missing, f"{__package__} has no words for {', '.join(missing)}")
 
 
 PROPOSALS: Final[dict[str, Callable[[Any], str]]] = {

@@ -10,13 +10,12 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.json_form import value_from_json
-from twinledger.ledger.names import Section
 from twinledger.ledger.receipt import Event, EventKind, Receipt
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
-from twinledger.proofs.wording.operations import describe, link_phrase, property_phrase
-from twinledger.proofs.wording.phrases import day, listing, moment, name, names, plural, value
+from twinledger.proofs.wording.leaves import LEAF_WORDS, count_leaves, words_at
+from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.phrases import day, moment, name, names, plural, value
 from twinledger.twins import state_kinds
 from twinledger.v1 import operation_pb2
 
@@ -107,7 +106,7 @@ def _transactions(claim: claims.TransactionsClaim, last: BlockHeader, _: Facts) 
 
 def _twin(_: claims.TwinClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
     twin = facts["twin"]
-    yield f"On {_when(header)} {_standing(twin)}, and the ledger held {_entries(twin)} for it."
+    yield f"On {_when(header)} {_whole(twin)}."
     yield from _leaves(twin)
 
 
@@ -116,26 +115,15 @@ def _standing(twin: Facts) -> str:
     return f"the twin {name(twin['id'])}{life} belonged to {name(twin['owner'])}"
 
 
-def _entries(twin: Facts) -> str:
-    kinds = state_kinds.TABLE.leaf_kinds
-    return "exactly " + listing(plural(len(twin[k.plural]), k.name, k.plural) for k in kinds)
+def _whole(twin: Facts) -> str:
+    return f"{_standing(twin)}, and the ledger held exactly {count_leaves(twin)} for it"
 
 
 def _leaves(twin: Facts) -> Iterator[str]:
     for kind in state_kinds.TABLE.leaf_kinds:
         for leaf in twin[kind.plural]:
-            yield f"The ledger held {_leaf(twin['id'], leaf)}. {_origin(leaf['origin'])}"
-
-
-def _leaf(twin_id: str, leaf: Facts) -> str:
-    match leaf:
-        case {"section": section, "path": path, "value": content}:
-            target = property_phrase(twin_id, path, desired=section == Section.DESIRED)
-            return f"{value(value_from_json(content))} as {target}"
-        case {"name": relationship, "target": target}:
-            return f"a {link_phrase(twin_id, relationship, target)}"
-        case _:
-            return f"the entry {name(leaf['key'])} of {name(twin_id)}"
+            words = LEAF_WORDS[kind.name].present(twin["id"], leaf)
+            yield f"The ledger held {words}. {_origin(leaf['origin'])}"
 
 
 def _origin(origin: Facts) -> str:
@@ -146,26 +134,13 @@ def _origin(origin: Facts) -> str:
 
 
 def _property(claim: claims.PropertyClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    words = words_at(facts["key"])
     if leaf := facts["leaf"]:
-        yield f"On {_when(header)} the ledger held {_leaf(claim.id, leaf)}."
+        yield f"On {_when(header)} the ledger held {words.present(claim.id, leaf)}."
         yield _origin(leaf["origin"])
     else:
-        yield f"On {_when(header)} the ledger held {_nothing(claim.id, facts['key'])}."
+        yield f"On {_when(header)} the ledger held {words.absent(claim.id, facts['key'])}."
     yield f"At that time {_standing(facts['twin'])}."
-
-
-def _nothing(twin_id: str, key: str) -> str:
-    section, _, path = key.partition("/")
-    if section in tuple(Section):
-        target = property_phrase(twin_id, path, desired=section == Section.DESIRED)
-        caveat = f"longer names, beginning {name(path)}/, are not covered"
-        if "/" in path:
-            caveat += "; nor is an entry of a table that is stored under a shorter name"
-        return f"nothing as {target} ({caveat})"
-    if section == state_kinds.RELATIONSHIP.name:
-        relationship, _, target = path.partition("/")
-        return f"no {link_phrase(twin_id, relationship, target)}"
-    return f"no entry {name(key)} of {name(twin_id)}"
 
 
 def _parts(_: claims.PartsClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
@@ -213,7 +188,7 @@ def _history(claim: claims.HistoryClaim, header: BlockHeader, facts: Facts) -> I
             operation = operations.get(update.operation, operation_pb2.Operation())
             words = f"{authors} {describe(operation, done=True)}"
         yield f"Change {number}, on {moment(update.time.us)}: {words}."
-    yield f"After these changes {_standing(twin)}, and the ledger held {_entries(twin)} for it."
+    yield f"After these changes {_whole(twin)}."
     yield from _leaves(twin)
 
 

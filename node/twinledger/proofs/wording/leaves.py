@@ -1,0 +1,73 @@
+"""The words for each kind of a twin's leaves. Importing this module fails if a kind has none."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
+
+from twinledger.ledger.errors import Code
+from twinledger.ledger.json_form import value_from_json
+from twinledger.ledger.names import Section
+from twinledger.proofs.wording.operations import complete, link_phrase, property_phrase
+from twinledger.proofs.wording.phrases import listing, name, plural, value
+from twinledger.twins import state_kinds
+
+
+class LeafWords(NamedTuple):
+    """The words that follow `the ledger held`.
+
+    Attributes:
+        present: Returns them for a leaf, given the twin's id and the leaf as JSON.
+        absent: Returns them for a missing leaf, given the twin's id and the leaf's key.
+        counts_zero: Whether a twin without such leaves is said to have 0 of them.
+    """
+
+    present: Callable[[str, dict[str, Any]], str]
+    absent: Callable[[str, str], str]
+    counts_zero: bool = False
+
+
+def words_at(key: str) -> LeafWords:
+    """Returns the words for the kind of a key in a twin's tree."""
+    return LEAF_WORDS[state_kinds.twin_leaf_kind(key.encode(), Code.PROOF_PROPERTY).name]
+
+
+def count_leaves(twin: dict[str, Any]) -> str:
+    """Returns `2 properties and 1 relationship` for a whole twin as JSON."""
+    return listing(
+        plural(len(twin[kind.plural]), kind.name, kind.plural)
+        for kind in state_kinds.TABLE.leaf_kinds
+        if twin[kind.plural] or LEAF_WORDS[kind.name].counts_zero
+    )
+
+
+def _property(twin_id: str, leaf: dict[str, Any]) -> str:
+    target = property_phrase(twin_id, leaf["path"], desired=leaf["section"] == Section.DESIRED)
+    return f"{value(value_from_json(leaf['value']))} as {target}"
+
+
+def _no_property(twin_id: str, key: str) -> str:
+    section, _, path = key.partition("/")
+    target = property_phrase(twin_id, path, desired=section == Section.DESIRED)
+    caveat = f"longer names, beginning {name(path)}/, are not covered"
+    if "/" in path:
+        caveat += "; nor is an entry of a table that is stored under a shorter name"
+    return f"nothing as {target} ({caveat})"
+
+
+def _link(twin_id: str, leaf: dict[str, Any]) -> str:
+    return f"a {link_phrase(twin_id, leaf['name'], leaf['target'])}"
+
+
+def _no_link(twin_id: str, key: str) -> str:
+    _, relationship, target = key.split("/")
+    return f"no {link_phrase(twin_id, relationship, target)}"
+
+
+LEAF_WORDS: Final = {
+    "property": LeafWords(_property, _no_property, counts_zero=True),
+    "relationship": LeafWords(_link, _no_link, counts_zero=True),
+}
+"""The words for each kind, by its `TwinLeafKind.name`."""
+
+complete(LEAF_WORDS, state_kinds.TABLE.leaf_kinds)
