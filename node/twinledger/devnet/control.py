@@ -1,4 +1,4 @@
-"""Starts, stops, kills and restarts a devnet's nodes, and keeps its files up to date."""
+"""Starts, stops, kills and restarts a devnet's nodes."""
 
 import asyncio
 import signal
@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Final, Self
 
 from twinledger.client import connect
-from twinledger.client.records.consortium import ConsortiumState
 from twinledger.devnet.failures import why_stopped
 from twinledger.devnet.following import (
     as_on_ledger,
@@ -23,11 +22,10 @@ from twinledger.devnet.following import (
 from twinledger.devnet.layout import DEFAULT_IDENTITY, FILE_NAME, Layout, NodeEntry, profile_path
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
+from twinledger.devnet.updating import update_folder
 from twinledger.files.user_files import read_file, replace_file
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.errors import LedgerError
-
-_REFRESH_SECONDS: Final = 5.0
 
 LEADER: Final = "leader"
 """The name of the current leader, accepted wherever a node's name is expected."""
@@ -61,15 +59,12 @@ class Devnet:
 
     @classmethod
     def open(cls, folder: Path) -> Self:
-        """Returns the devnet in a folder, after adding the nodes that were started by hand.
+        """Returns the devnet in a folder, with the nodes that were started by hand.
 
         Raises:
             LedgerError: CONFIG_INVALID or FORMAT_UNKNOWN.
         """
-        saved = Layout.load(folder)
-        if (layout := with_running_nodes(saved)) != saved:
-            layout.save()
-        return cls(layout, with_peers=True)
+        return cls(with_running_nodes(Layout.load(folder)), with_peers=True)
 
     def add(self, folder: Path) -> tuple[Self, NodeEntry]:
         """Records the node in a folder as part of the devnet; returns the new devnet and the node.
@@ -84,12 +79,8 @@ class Devnet:
         return replace(self, layout=layout), node
 
     def follow(self, views: Sequence[NodeView]) -> tuple[Self, list[NodeView]]:
-        """Records what the nodes say of the ledger; returns the new devnet and its nodes' views."""
+        """Returns the devnet as the nodes say that the ledger has it, and its nodes' views."""
         layout = as_on_ledger(self.layout, views)
-        if layout != self.layout or layout.default_member != self.layout.default_member:
-            layout.save()
-        if state := newest_state(views):
-            _avoid_former_nodes(layout, state)
         by_name = {view.entry.name: view for view in views}
         current = [replace(by_name[node.name], entry=node) for node in layout.nodes]
         return replace(self, layout=layout), current
@@ -106,7 +97,7 @@ class Devnet:
         """Starts every node that is down; returns when those on the ledger follow one leader.
 
         Only running nodes can say who is on the ledger. So a node that left it since the last
-        `follow` is started once more, but nothing waits for it.
+        `update_folder` is started once more, but nothing waits for it.
 
         Raises:
             LedgerError: a node stopped (with the node's error code) or did not answer in time. The
@@ -263,6 +254,7 @@ def take_down(folder: Path) -> DownReport:
     # Without devnet.json nothing says that this is a devnet: nodes that have their data are spared.
     if not (folder / FILE_NAME).exists() and (orphans := _inside(folder.resolve(), deleted=True)):
         return _stop(orphans, STOP_SECONDS)
+    update_folder(folder)  # so that `up` starts the nodes that were started by hand
     net = Devnet.open(folder)
     report = net.down()
     if left := nodes_on_chain(net.layout):
@@ -316,40 +308,3 @@ def _all_answer(views: Sequence[NodeView]) -> bool:
 
 def _all_follow_one_leader(views: Sequence[NodeView]) -> bool:
     return agreed_leader(views) is not None
-
-
-def _avoid_former_nodes(layout: Layout, state: ConsortiumState) -> None:
-    """Keeps clients from asking first a node that has left: it would answer with old data."""
-    previous = profile = layout.profile
-    on_ledger = {node.node_id for _, node in state.consortium.nodes}
-    # Without encryption, or without a node left to ask, no certified head can update the profile.
-    if profile.insecure or on_ledger.isdisjoint(node.node_id for node in profile.nodes):
-        profile = profile.with_nodes(state.trusted_nodes, state.height)
-    usable = [node.node_id for node in profile.nodes if node.node_id in on_ledger]
-    if usable and previous.first_node not in ("", *usable):
-        profile = replace(profile, first_node=usable[0])
-    if (profile.nodes, profile.first_node) != (previous.nodes, previous.first_node):
-        profile.save(profile_path(layout.path))
-
-
-async def refresh_profile(layout: Layout) -> bool:
-    """Rewrites profile.toml if a certified head names other nodes; returns whether it did.
-
-    Every client of a devnet follows such changes in memory; this saves them. The file does not
-    change while no quorum of the members signs, nor on a devnet without encryption,
-    whose profile `Devnet.follow` writes.
-
-    Raises:
-        LedgerError: as `connect` does.
-    """
-    previous = layout.profile
-    async with connect(
-        profile=previous, identity=layout.identity(), timeout_seconds=_REFRESH_SECONDS
-    ) as ledger:
-        current = ledger.profile
-    if current is None or current.nodes == previous.nodes:
-        return False
-    if previous.first_node and not current.first_node:  # it has left; all still start at one node
-        current = replace(current, first_node=current.nodes[0].node_id)
-    current.save(profile_path(layout.path))
-    return True

@@ -6,7 +6,7 @@ final.
 
 The ledger's state is the newest that a node reports, without a proof: it must be known while
 nothing can be certified, and it decides only which local processes run. Whom clients trust is
-decided by certified heads (`control.refresh_profile`), as long as they know a node to ask.
+decided by certified heads (`updating.refresh_profile`), as long as they know a node to ask.
 """
 
 from collections.abc import Sequence

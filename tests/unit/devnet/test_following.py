@@ -14,6 +14,7 @@ from twinledger.devnet.creation import create
 from twinledger.devnet.following import as_on_ledger, with_node
 from twinledger.devnet.layout import Layout, profile_path
 from twinledger.devnet.status import NodeView
+from twinledger.devnet.updating import update_folder
 
 
 @pytest.fixture(scope="module")
@@ -69,9 +70,21 @@ def test_a_profile_that_knows_only_former_nodes_gets_the_current_ones(layout, fo
     former = replace(layout.profile.nodes[0], node_id="utility-0")
     replace(layout.profile, nodes=(former,), first_node="utility-0").save(profile_path(layout.path))
     state = ConsortiumState(founded, None, 9)
-    Devnet(layout).follow([NodeView(node, Path(), 1, None, state=state) for node in layout.nodes])
+    views = [NodeView(node, Path(), 1, None, state=state) for node in layout.nodes]
+    update_folder(layout.path, views)
     assert layout.profile.nodes == state.trusted_nodes
     assert layout.profile.first_node in [node.name for node in layout.nodes]
+
+
+def test_following_the_ledger_writes_nothing_until_the_folder_is_updated(tmp_path):
+    layout = create(tmp_path / "D", 2)
+    founded = Genesis.parse(layout.genesis.read_bytes()).consortium
+    state = ConsortiumState(without(founded, "maintenance"), None, 9)
+    views = [NodeView(node, Path(), 1, None, state=state) for node in layout.nodes]
+    net, _ = Devnet.open(layout.path).follow(views)
+    assert Layout.load(layout.path) == layout != net.layout
+    update_folder(layout.path, views)
+    assert Layout.load(layout.path) == net.layout
 
 
 def test_a_node_of_another_chain_is_not_added(layout):

@@ -12,8 +12,8 @@ from tests.unit.client.test_following_trust import NEW, join, rotate
 from tests.unit.ledger.refusals import refused
 from tests.unit.proofs.world import World
 from twinledger.client import Code, Identity, Profile, TrustedNode
-from twinledger.devnet.control import refresh_profile
 from twinledger.devnet.layout import Layout, NodeEntry, key_path, profile_path
+from twinledger.devnet.updating import refresh_profile
 from twinledger.v1 import ledger_service_pb2 as pb
 
 OWN = credential("maker-1")

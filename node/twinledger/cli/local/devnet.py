@@ -18,7 +18,6 @@ from twinledger.cli.shell.output import print_json, print_table, spinner
 from twinledger.devnet.control import (
     Devnet,
     DownReport,
-    refresh_profile,
     running_devnets,
     take_down,
 )
@@ -26,6 +25,7 @@ from twinledger.devnet.creation import NODES_MAX, create
 from twinledger.devnet.following import newest_state
 from twinledger.devnet.layout import FILE_NAME, Layout
 from twinledger.devnet.status import NodeView, to_json
+from twinledger.devnet.updating import refresh_profile, update_folder
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 
@@ -94,6 +94,7 @@ def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: b
     try:
         with spinner(f"Starting {len(net.layout.nodes)} nodes and waiting for a leader ..."):
             net, views = net.follow(asyncio.run(net.up()))
+            update_folder(folder, views)
             net.stop_retired()
         if not fresh:
             _refresh(net.layout, views)
@@ -135,8 +136,7 @@ def _show_until_interrupted(folder: Path, *, live: bool) -> None:
 @json_option
 def status(folder: Path, as_json: bool) -> None:
     """Shows the status of every node."""
-    net, views = asyncio.run(Devnet.open(folder).look())
-    _refresh(net.layout, views)
+    net, views = _up_to_date(folder)
     _print(net, views, as_json)
 
 
@@ -150,7 +150,8 @@ def add(node_folder: Path, folder: Path, as_json: bool) -> None:
     For the node of a member that joined, or one that replaces another. A node that already runs
     needs no adding: every devnet command finds it.
     """
-    net, node = _up_to_date(folder).add(node_folder)
+    net, _ = _up_to_date(folder)
+    net, node = net.add(node_folder)
     if net.process(node).pid is None:
         with spinner(f"Starting {node.name} ..."):
             asyncio.run(net.restart(node.name))
@@ -169,6 +170,7 @@ def kill(name: str, folder: Path, as_json: bool) -> None:
 
     Name the node, or say `leader` for the one that currently puts changes in order.
     """
+    update_folder(folder)  # a node that was started by hand is found only while it runs
     net = Devnet.open(folder)
     node = asyncio.run(net.kill(name))
     if as_json:
@@ -200,7 +202,7 @@ def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> Non
     """
     if rolling == (name is not None):
         raise click.UsageError("name a node, or say --rolling for all of them")
-    net = _up_to_date(folder)
+    net, _ = _up_to_date(folder)
     with spinner(f"Restarting {name or 'every node'} ..."):
         if name is not None:
             restarted = [asyncio.run(net.restart(name)).name]
@@ -246,11 +248,12 @@ def _print_stopped(report: DownReport) -> None:
         click.echo(f"{name} did not stop when asked and was killed (SIGKILL).", err=True)
 
 
-def _up_to_date(folder: Path) -> Devnet:
-    """Returns the devnet after updating its list of nodes and its profile from the ledger."""
+def _up_to_date(folder: Path) -> tuple[Devnet, list[NodeView]]:
+    """Returns the devnet and its nodes' views, after updating its folder from the ledger."""
     net, views = asyncio.run(Devnet.open(folder).look())
+    update_folder(folder, views)
     _refresh(net.layout, views)
-    return net
+    return net, views
 
 
 def _refresh(layout: Layout, views: list[NodeView]) -> None:
@@ -314,6 +317,7 @@ async def _follow(folder: Path, *, live: bool) -> None:
     with Live(console=Console(), auto_refresh=False) as display:
         while True:
             _, views = await Devnet.open(folder).look()
+            update_folder(folder, views)
             display.update(_live_table(views), refresh=True)
             await asyncio.sleep(_REFRESH_SECONDS)
 

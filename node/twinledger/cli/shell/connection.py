@@ -134,9 +134,11 @@ class Connection:
         result = asyncio.run(connected())
         if self.target.devnet is not None and _may_change_nodes(result):
             from twinledger.devnet.control import Devnet  # needs the extra `node`
+            from twinledger.devnet.updating import update_folder
 
             # The next command must not sign as a removed member, nor ask a node that has left.
-            asyncio.run(Devnet.open(self.target.devnet.path).look())
+            _, views = asyncio.run(Devnet.open(self.target.devnet.path).look())
+            update_folder(self.target.devnet.path, views)
         return result
 
     def _warn_uncertified(self, height: int) -> None:
