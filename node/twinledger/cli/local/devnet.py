@@ -30,7 +30,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
-_LIVE_COLUMNS = ("node", "member", "role", "term", "height", "certified", "head", "pool", "lag")
+_LIVE_COLUMNS = ("node", "member", "role", "election", "height", "certified", "hash", "pool", "lag")
 
 _DEFAULT_NODES = 4
 _DIR = click.option(
@@ -49,11 +49,11 @@ _COLUMNS: Final = (
     "PID",
     "CLIENT ADDRESS",
     "ROLE",
-    "TERM",
+    "ELECTION",
     "HEIGHT",
     "APPLIED",
     "CERTIFIED",
-    "HEAD",
+    "BLOCK HASH",
 )
 
 
@@ -272,7 +272,7 @@ def _print(net: Devnet, views: list[NodeView], as_json: bool) -> None:
         print_json(to_json(layout, views))
         return
     click.echo(f"chain {layout.chain_id.hex()} in {layout.path}")
-    unreported = (None,) * (len(_COLUMNS) - _COLUMNS.index("TERM"))
+    unreported = (None,) * (len(_COLUMNS) - _COLUMNS.index("ELECTION"))
     retired = [
         (node.name, node.member, net.process(node).pid, None, "retired", *unreported)
         for node in layout.retired

@@ -43,7 +43,7 @@ def _print_twin(twin: Twin, full: bool) -> None:
             ("version", twin.version),
             ("retired", "yes" if twin.retired else "no"),
             ("successor", twin.successor),
-            ("history head", twin.history_head.hex()),
+            ("history hash", twin.history_head.hex()),
             ("at height", twin.height),
         ]
     )
