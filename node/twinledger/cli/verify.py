@@ -217,7 +217,7 @@ def _details(proven: Proven) -> Iterator[str]:
 
 
 def _leaf_line(twin: dict[str, Any], leaf: dict[str, Any]) -> str:
-    if "section" in leaf:
+    if "key" not in leaf and "section" in leaf:  # a property; further kinds have "key"
         return f"{twin['id']} {leaf['section']}/{leaf['path']} = {_json_text(leaf['value'])}"
     return f"{twin['id']} {_json_text({key: leaf[key] for key in leaf if key != 'origin'})}"
 
