@@ -247,7 +247,6 @@ def test_a_rule_is_not_said_to_keep_out_those_whom_no_rule_binds():
 
 
 def test_an_absent_path_is_not_said_to_be_missing_from_a_table_above_it():
-    assert "stored under a shorter name" in LEAF_WORDS["property"].absent(
-        "pump-7", "reported/limits/low"
-    )
-    assert "shorter name" not in LEAF_WORDS["property"].absent("pump-7", "reported/limits")
+    absent = LEAF_WORDS["property"].absent
+    assert "stored under a shorter name" in absent("pump-7", "reported/limits/low")
+    assert "shorter name" not in absent("pump-7", "reported/limits")
