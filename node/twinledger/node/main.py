@@ -12,6 +12,7 @@ import logging
 import signal
 import sys
 from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -23,7 +24,7 @@ from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import machine_us
 from twinledger.node.configuration import load
-from twinledger.node.logs import configure_logs
+from twinledger.node.logs import JsonFormatter, configure_logs
 from twinledger.node.open_files import raise_limit
 from twinledger.node.remedies import commands_to_initialise, commands_to_mend
 from twinledger.node.running import RunningNode
@@ -87,8 +88,7 @@ def run(
         configuration = load(config_path)
         peer_profile = Profile.load(peers) if peers else None
     except LedgerError as error:
-        configure_logs("", "error")
-        return _report(_last_exit_of(error), commands_to_initialise(config_path))
+        return _report(_last_exit_of(error), "", commands_to_initialise(config_path))
     configure_logs(configuration.node.id, configuration.log.level)
     # A crash in a library ends the process silently. This leaves its stack in the log.
     faulthandler.enable()
@@ -116,7 +116,7 @@ def run(
         genesis=node.genesis,
     )
     last_exit = replace(last_exit, next_step=fill_in(last_exit.next_step, node_toml=config_path))
-    return _report(last_exit, fill_in(commands, node_toml=config_path))
+    return _report(last_exit, node.id, fill_in(commands, node_toml=config_path))
 
 
 def _run_to_exit(start: Callable[[], Awaitable[RunningNode]]) -> LastExit:
@@ -187,13 +187,16 @@ def _last_exit_of(error: BaseException) -> LastExit:
     )
 
 
-def _report(last_exit: LastExit, commands: str) -> int:
+def _report(last_exit: LastExit, node_id: str, commands: str) -> int:
     """Writes why the node failed, as a plain sentence only to a terminal; returns the exit code."""
     if last_exit.exit_code:
         text = f"{last_exit.code}: {last_exit.sentence} {last_exit.next_step}{commands}"
-        if sys.stderr.isatty():
-            sys.stderr.write(f"{text}\n")
-        else:
+        if not sys.stderr.isatty():
+            # Not through the logger: it is not set up if the settings could not be read.
             names = ("code", "sentence", "next_step", "needs_replacement")
-            logger.error("%s", text, extra={name: getattr(last_exit, name) for name in names})
+            fields = {name: getattr(last_exit, name) for name in names}
+            record = logger.makeRecord(__name__, logging.ERROR, "", 0, text, (), None, extra=fields)
+            text = JsonFormatter(node_id).format(record)
+        with suppress(OSError):  # the log may be on the disk that failed; the exit code remains
+            sys.stderr.write(f"{text}\n")
     return int(last_exit.exit_code)
