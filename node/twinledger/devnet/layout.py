@@ -128,7 +128,10 @@ class Layout:
         wanted = name or usual
         file = self.key_file(wanted)
         if wanted != usual and not file.exists():
-            detail = f"{file.parent} has no key for {wanted}; name an identity like {usual}"
+            detail = (
+                f"{file.parent} has no key for {wanted}; name an identity like {usual},"
+                " or give the key file with --key"
+            )
             raise LedgerError(Code.CONFIG_INVALID, detail)
         identity = Identity.load(file, ask)
         if identity.name != wanted:

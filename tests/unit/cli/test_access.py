@@ -176,13 +176,13 @@ def test_the_deciding_rule_is_explained_in_plain_words(decision: AccessDecision,
 @pytest.mark.parametrize(
     ("arguments", "warns"),
     [
-        (("revoke", "pump-7", "member:maker", "write", "read"), True),
-        (("grant", "pump-7", "member:maker", "read", "--until", "5"), True),
-        (("drop", "pump-7", "member:maker"), True),
+        (("revoke", "pump-7", "everyone", "write", "read"), True),
+        (("grant", "pump-7", "everyone", "read", "--until", "5"), True),
+        (("drop", "pump-7", "everyone"), True),
         (("transfer", "pump-7", "maker"), True),
-        (("revoke", "pump-7", "member:maker", "write"), False),
-        (("grant", "pump-7", "member:maker", "read"), False),
-        (("drop", "pump-7", "member:maker", "--effect", "revoke"), False),
+        (("revoke", "pump-7", "everyone", "write"), False),
+        (("grant", "pump-7", "everyone", "read"), False),
+        (("drop", "pump-7", "everyone", "--effect", "revoke"), False),
     ],
 )
 def test_ending_a_right_to_read_warns_that_every_node_still_stores_the_values(
@@ -195,3 +195,27 @@ def test_ending_a_right_to_read_warns_that_every_node_still_stores_the_values(
     assert (
         "warnings" in json.loads(talk("tx", "submit", "-", "--json", text=line).stdout)
     ) == warns
+
+
+@pytest.mark.parametrize(
+    ("arguments", "warns"),
+    [
+        (("revoke", "pump-7", "member:sensros", "write"), True),
+        (("grant", "pump-7", "identity:sensros/admin", "write"), True),
+        (("sign-off", "pump-7", "1", "member:sensros:admin", "--for", "write"), True),
+        (("revoke", "pump-7", "member:member-without-node", "write"), False),
+    ],
+)
+def test_a_rule_for_a_member_that_does_not_exist_warns(
+    talk: Run, arguments: tuple[str, ...], warns: bool
+) -> None:
+    assert ("There is no member" in talk("access", *arguments).stderr) == warns
+
+
+@pytest.mark.parametrize("time", ["1766000000", "1766000000000"])
+def test_a_time_in_seconds_or_milliseconds_is_refused(talk: Run, node: FakeNode, time: str) -> None:
+    assert (
+        "would be in 1970"
+        in talk("access", "grant", "p", "everyone", "read", "--until", time).stderr
+    )
+    assert not node.received

@@ -13,7 +13,8 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
 from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
 from twinledger.cli.shell.rendering import read_warnings
-from twinledger.client import Operation, operations
+from twinledger.client import Ledger, Operation, Subject, TransactionReceipt, operations
+from twinledger.ledger.names import member_of
 
 _TWIN = click.argument("twin_id", metavar="ID")
 _VALUES = click.argument("values", nargs=-1, metavar="[PATH=VALUE]...")
@@ -45,8 +46,13 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
         *, as_json: bool, connection: Connection, also: tuple[Path, ...] = (), **arguments: Any
     ) -> None:
         operation, authors = build(**arguments), authors_of(connection, also)
-        receipt = connection.run(lambda ledger: ledger.submit(operation, authors=authors))
         warnings = read_warnings([operation])
+
+        async def send(ledger: Ledger) -> TransactionReceipt:
+            warnings.extend(await _unknown_member_warnings(ledger, operation))
+            return await ledger.submit(operation, authors=authors)
+
+        receipt = connection.run(send)
         if as_json:
             print_json(receipt.to_json() | warnings_json(warnings))
             return
@@ -56,6 +62,25 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
         print_warnings(warnings)
 
     return submit
+
+
+async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list[str]:
+    """Returns a warning for each member that a rule or sign-off names and that does not exist.
+
+    The ledger accepts such a rule, since the member may join later; more often it is misspelt.
+    """
+    texts = (operation.put_access_rule.rule.subject, *operation.put_sign_off.sign_off.parties)
+    subjects = [Subject.parse(text) for text in texts if text]
+    named = {member_of(each.identity) if each.identity else each.member for each in subjects}
+    if not named - {None}:
+        return []
+    state = await ledger.consortium(allow_uncertified=True)
+    members = [member.name for member in state.consortium.members]
+    return [
+        f"There is no member {name}, so this applies to nobody. The members: {', '.join(members)}."
+        for name in sorted(filter(None, named))
+        if name not in members
+    ]
 
 
 @click.command(
