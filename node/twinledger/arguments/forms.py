@@ -1,4 +1,4 @@
-"""What each annotation accepts, and how a mismatch is worded.
+"""The values that each annotation accepts, and the wording of a mismatch.
 
 The rules are stricter than Python's where that hides mistakes: a bool is no number, and neither
 text nor a dict is a list. Text must be valid Unicode, and a datetime needs a time zone. A plain

@@ -74,7 +74,7 @@ class InputFile:
 
 @dataclass(frozen=True, slots=True)
 class Inputs:
-    """What a check was given: the proof, what the reader trusts, and perhaps a recovery."""
+    """The inputs of a check: the proof, what the reader trusts, and perhaps a recovery."""
 
     proof: InputFile
     chain_id: bytes | None

@@ -51,7 +51,7 @@ _NUMBER_SIZE = 9
 
 
 class Action(StrEnum):
-    """What a change does to a property."""
+    """The effect of a change on a property."""
 
     SET = "set"
     DELETE = "delete"

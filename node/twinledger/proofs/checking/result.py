@@ -77,7 +77,7 @@ class Proven:
 
     @property
     def summary(self) -> tuple[str, ...]:
-        """What is proven, in plain sentences: the main one, how many signed, then the others."""
+        """The claim in plain sentences: the main one, how many signed, then the others."""
         main, *others = summarize(self.disclosed, self.claim.header, self.claim.facts)
         companies = plural(len(self.witness_set.seats), "company", "companies")
         signed = f"{len(self.signers)} of the {companies} signed this ledger state."

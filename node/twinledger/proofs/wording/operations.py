@@ -42,7 +42,7 @@ class Verb(Enum):
 
 
 Actions: TypeAlias = list[tuple[Verb, str]]
-"""What an operation does: verbs, each with the words that follow it."""
+"""The actions of an operation: verbs, each with the words that follow it."""
 
 _UNREADABLE: Final = "a change that this version of twinledger cannot read"
 
@@ -268,7 +268,7 @@ PROPOSALS: Final[dict[str, Callable[[Any], str]]] = {
         f"protocol version {change.version} apply from block {change.activation_height} on"
     ),
 }
-"""What is proposed, by the field in ``Propose.change``."""
+"""The words for each proposed change, by its field in ``Propose.change``."""
 
 ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "create_twin": _create,
@@ -291,7 +291,7 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "replace_node": _replace_node,
     "submit_evidence": lambda _: [(Verb.SUBMIT, "evidence that a server signed two histories")],
 }
-"""What each kind of operation does, by its field in ``Operation.kind``."""
+"""The actions of each kind of operation, by its field in ``Operation.kind``."""
 
 complete(ACTIONS, operation_pb2.Operation.DESCRIPTOR.oneofs_by_name["kind"].fields)
 complete(PROPOSALS, governance_pb2.Propose.DESCRIPTOR.oneofs_by_name["change"].fields)

@@ -28,7 +28,7 @@ _RESULTS: Final = {
     EventKind.PROPOSAL_REJECTED: "With that, proposal {} failed.",
     EventKind.WITNESS_DISQUALIFIED: "With that, the key of {} was disqualified.",
 }
-"""What a receipt's event adds to the words of its operation."""
+"""The sentence that a receipt's event adds to the words of its operation."""
 
 
 def summarize(claim: claims.Claim, header: BlockHeader, facts: Facts) -> tuple[str, ...]:

@@ -20,7 +20,7 @@ from twinledger.ledger.errors import Code, LedgerError
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """What mends damaged data: the advice to the operator, and whether it takes a new node."""
+    """The remedy for damaged data: the advice to the operator, and whether it takes a new node."""
 
     advice: str
     needs_replacement: bool = False

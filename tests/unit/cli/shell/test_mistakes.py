@@ -1,4 +1,4 @@
-"""What a newcomer reads after the usual mistakes."""
+"""The messages for the usual mistakes of a newcomer."""
 
 from pathlib import Path
 
