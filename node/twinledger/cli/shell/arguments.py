@@ -1,14 +1,19 @@
 """Parses command-line arguments into values."""
 
 import json
+import re
 from collections.abc import Iterable
-from datetime import datetime
+from datetime import UTC, datetime
+from typing import Final
 
 import click
 
 from twinledger.client.wire import PropertyValue, microseconds
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
+
+_RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
+_SECONDS_OF_UNIT: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 
 
 def value_of(text: str) -> PropertyValue:
@@ -57,9 +62,16 @@ def amounts(texts: Iterable[str]) -> dict[str, float]:
 
 
 def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) -> int | None:
-    """Parses an ISO 8601 time with a zone, or microseconds since 1970; a click callback."""
+    """Parses a time to microseconds since 1970; a click callback.
+
+    A time is in ISO 8601 with a zone, in microseconds since 1970, or relative to this machine's
+    clock: `now`, `now-2h`, `now+30d`.
+    """
     if text is None:
         return None
+    if relative := _RELATIVE_TIME.fullmatch(text):
+        seconds = int(relative["count"] or 0) * _SECONDS_OF_UNIT.get(relative["unit"], 0)
+        return microseconds(datetime.now(UTC)) + seconds * 1_000_000
     try:
         return (
             int(text)
@@ -67,8 +79,10 @@ def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) 
             else microseconds(datetime.fromisoformat(text))
         )
     except (ValueError, LedgerError) as error:
-        message = f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC)"
-        raise click.BadParameter(message) from error
+        raise click.BadParameter(
+            f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC), or"
+            " one like now-2h (s, m, h or d)"
+        ) from error
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

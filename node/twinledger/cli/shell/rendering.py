@@ -1,11 +1,13 @@
-"""Values, operations, outcomes and warnings as one line of text each."""
+"""Values, operations, outcomes, differences and warnings as one line of text each."""
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from twinledger.cli.shell.output import COLUMN_WIDTH_MAX
-from twinledger.client import Operation, PropertyValue
+import click
+
+from twinledger.cli.shell.output import COLUMN_WIDTH_MAX, print_table
+from twinledger.client import Difference, DifferenceKind, Operation, PropertyValue
 from twinledger.ledger import json_form
 from twinledger.ledger.untrusted import printable, shortened
 from twinledger.proofs.wording.operations import describe
@@ -29,6 +31,23 @@ def outcome_text(outcome: str, code: str | None) -> str:
 def value_text(value: PropertyValue, *, full: bool) -> str:
     """Returns a value as JSON on one line; a long one is shortened unless `full` is set."""
     return _json_text(json_form.value_to_json(value), full)
+
+
+def print_differences(differences: Sequence[Difference], *, full: bool) -> None:
+    """Prints a table of the differences between two states of a twin."""
+    if not differences:
+        click.echo("No differences.")
+        return
+    rows = [
+        (
+            each.key,
+            each.kind,
+            None if each.kind is DifferenceKind.ADDED else value_text(each.before, full=full),
+            None if each.kind is DifferenceKind.REMOVED else value_text(each.after, full=full),
+        )
+        for each in differences
+    ]
+    print_table(("PART", "CHANGE", "BEFORE", "AFTER"), rows)
 
 
 def operations_text(operations: Iterable[Operation], *, full: bool) -> str:

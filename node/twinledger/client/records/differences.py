@@ -1,0 +1,79 @@
+"""The differences between two states of one twin, for `twins.diff` and simulations."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any
+
+from twinledger.client.records.twins import Twin
+from twinledger.client.wire import PropertyValue
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.json_form import record_to_json, value_to_json
+
+
+class DifferenceKind(StrEnum):
+    """How a part of a twin differs in the second state."""
+
+    ADDED = "added"
+    REMOVED = "removed"
+    CHANGED = "changed"
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """One part of a twin that differs between two states.
+
+    Attributes:
+        key: The part: `owner`, `model`, `retired`, `successor`, or a key as in proofs, such as
+            `reported/flow`, `desired/flow` or `relationship/feeds/tank-1`.
+        kind: Whether it was added, removed or changed.
+        before: Its value in the first state; None if it was added. A relationship's is True.
+        after: Its value in the second state; None if it was removed.
+    """
+
+    key: str
+    kind: DifferenceKind
+    before: PropertyValue
+    after: PropertyValue
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the values keep their types."""
+        before, after = value_to_json(self.before), value_to_json(self.after)
+        return record_to_json(self, before=before, after=after)
+
+
+def differences(before: Twin | None, after: Twin | None) -> tuple[Difference, ...]:
+    """Returns what differs: first the twin's own fields, then its other parts in order of key.
+
+    None stands for a twin that does not exist. Values differ if their types do, as 5 and 5.0.
+    Versions and origins are not compared, so a value that was written again is no difference.
+    """
+    old, new = _parts(before), _parts(after)
+    return tuple(
+        Difference(key, _kind(key in old, key in new), old.get(key), new.get(key))
+        for key in sorted(old | new, key=lambda key: ("/" in key, key))
+        if key not in old or key not in new or encode(old[key]) != encode(new[key])
+    )
+
+
+def _kind(existed: bool, exists: bool) -> DifferenceKind:
+    if existed and exists:
+        return DifferenceKind.CHANGED
+    return DifferenceKind.ADDED if exists else DifferenceKind.REMOVED
+
+
+def _parts(twin: Twin | None) -> dict[str, PropertyValue]:
+    return {} if twin is None else dict(_keys_and_values(twin))
+
+
+def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
+    """Yields all that is compared. A new part of `Twin` needs a line here, and nothing else."""
+    own: dict[str, PropertyValue] = {
+        "owner": twin.owner,
+        "model": twin.model,
+        "retired": twin.retired,
+        "successor": twin.successor,
+    }
+    yield from ((key, value) for key, value in own.items() if value)
+    yield from ((f"{each.section}/{each.path}", each.value) for each in twin.properties)
+    yield from ((f"relationship/{each.name}/{each.target_id}", True) for each in twin.relationships)
