@@ -129,10 +129,9 @@ def default_rules(owner: MemberName) -> tuple[Rule, ...]:
     )
 
 
-_KEEP = Permission.READ | Permission.WRITE | Permission.RELATE | Permission.TRANSFER
 _DEFAULTS = (
-    ("admin", _KEEP | Permission.ADMINISTER),
-    ("operator", _KEEP),
+    ("admin", ~Permission(0)),
+    ("operator", ~Permission.ADMINISTER),
     ("device", Permission.READ | Permission.WRITE),
 )
 _OWNER_ADMIN_KEEPS = Permission.ADMINISTER | Permission.READ

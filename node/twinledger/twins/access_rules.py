@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum, IntFlag
 from functools import lru_cache
@@ -21,11 +21,12 @@ from twinledger.ledger.untrusted import excerpt
 from twinledger.v1 import access_pb2
 
 PolicyPath = NewType("PolicyPath", str)
-"""A part of a twin, written as a prefix of its tree's keys. Empty for the whole twin."""
+"""A part of a twin, which begins with one of ``_TOPS``. Empty for the whole twin."""
 
 WHOLE_TWIN = PolicyPath("")
 RELATIONSHIPS = "relationship"
-_TOPS = ("", "reported", "desired", RELATIONSHIPS)
+TELEMETRY = "telemetry"
+COMMANDS = "command"
 
 
 class Permission(IntFlag):
@@ -36,6 +37,7 @@ class Permission(IntFlag):
     RELATE = 4
     TRANSFER = 8
     ADMINISTER = 16
+    COMMAND = 32
 
 
 class Effect(IntEnum):
@@ -154,28 +156,46 @@ def upwards(path: str) -> Iterator[str]:
     yield WHOLE_TWIN
 
 
-def read_path(text: str, max_depth: int) -> PolicyPath:
-    """Checks a policy's path, or raises BAD_POLICY_PATH."""
-    if text in _TOPS:
-        return PolicyPath(text)
-    section, _, rest = text.partition("/")
-    if not section or section not in _TOPS:
-        raise LedgerError(Code.BAD_POLICY_PATH, excerpt(text))
-    try:
-        if section == RELATIONSHIPS:
-            _check_relationship(rest)
-        else:
-            names.path(rest, max_depth)
-    except LedgerError as error:
-        raise LedgerError(Code.BAD_POLICY_PATH, error.detail) from None
-    return PolicyPath(text)
-
-
-def _check_relationship(rest: str) -> None:
+def _check_relationship(rest: str, _max_depth: int) -> None:
     name, slash, target = rest.partition("/")
     names.relationship(name)
     if slash:
         names.twin_id(target)
+
+
+@dataclass(frozen=True, slots=True)
+class _Top:
+    """The first segment of a policy's path.
+
+    Attributes:
+        check_rest: Checks what follows the slash, given the greatest depth of a path.
+        actions: What can be done at and below it, besides reading and administering.
+    """
+
+    check_rest: Callable[[str, int], object]
+    actions: Permission
+
+
+_TOPS: dict[str, _Top] = {
+    names.Section.REPORTED: _Top(names.path, Permission.WRITE),
+    names.Section.DESIRED: _Top(names.path, Permission.WRITE),
+    RELATIONSHIPS: _Top(_check_relationship, Permission.RELATE),
+    TELEMETRY: _Top(names.path, Permission.WRITE),
+    COMMANDS: _Top(names.path, Permission.WRITE | Permission.COMMAND),
+}
+
+
+def read_path(text: str, max_depth: int) -> PolicyPath:
+    """Checks a policy's path, or raises BAD_POLICY_PATH."""
+    top, slash, rest = text.partition("/")
+    if text != WHOLE_TWIN and top not in _TOPS:
+        raise LedgerError(Code.BAD_POLICY_PATH, excerpt(text))
+    if slash:
+        try:
+            _TOPS[top].check_rest(rest, max_depth)
+        except LedgerError as error:
+            raise LedgerError(Code.BAD_POLICY_PATH, error.detail) from None
+    return PolicyPath(text)
 
 
 def read_rule(message: access_pb2.AccessRule, limits: Limits) -> Rule:
@@ -243,12 +263,9 @@ def _read_permissions(numbers: Iterable[int], path: PolicyPath) -> Permission:
 
 def _can_apply(permission: Permission, path: PolicyPath) -> bool:
     """Returns whether a permission can matter at a path. A rule that cannot is refused."""
-    section = path.partition("/")[0]
-    if permission is Permission.WRITE:
-        return section != RELATIONSHIPS
-    if permission is Permission.RELATE:
-        return section in ("", RELATIONSHIPS)
-    return permission is not Permission.TRANSFER or path == WHOLE_TWIN
+    if path == WHOLE_TWIN or permission in (Permission.READ, Permission.ADMINISTER):
+        return True
+    return permission in _TOPS[path.partition("/")[0]].actions
 
 
 _EFFECTS = frozenset(effect.value for effect in Effect)
@@ -258,4 +275,5 @@ _PERMISSIONS: dict[int, Permission] = {
     access_pb2.PERMISSION_RELATE: Permission.RELATE,
     access_pb2.PERMISSION_TRANSFER: Permission.TRANSFER,
     access_pb2.PERMISSION_ADMINISTER: Permission.ADMINISTER,
+    access_pb2.PERMISSION_COMMAND: Permission.COMMAND,
 }

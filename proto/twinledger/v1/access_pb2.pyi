@@ -28,15 +28,17 @@ class _PermissionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._Enu
     PERMISSION_UNSPECIFIED: _Permission.ValueType  # 0
     """Invalid; the ledger refuses it."""
     PERMISSION_READ: _Permission.ValueType  # 1
-    """See properties and relationships, their history, and proofs of them."""
+    """See properties, relationships, telemetry and commands, their history, and proofs of them."""
     PERMISSION_WRITE: _Permission.ValueType  # 2
-    """Change properties."""
+    """Change properties, record telemetry, and, as a device, answer commands."""
     PERMISSION_RELATE: _Permission.ValueType  # 3
     """Add and remove relationships that start from the twin."""
     PERMISSION_TRANSFER: _Permission.ValueType  # 4
     """Transfer the twin to another member, or retire it. Applies to the whole twin only."""
     PERMISSION_ADMINISTER: _Permission.ValueType  # 5
     """Change the twin's rules and sign-offs at and below a path."""
+    PERMISSION_COMMAND: _Permission.ValueType  # 6
+    """Send commands to the twin's devices."""
 
 class Permission(_Permission, metaclass=_PermissionEnumTypeWrapper):
     """An action on a twin, or on a part of it, that a rule can allow."""
@@ -44,15 +46,17 @@ class Permission(_Permission, metaclass=_PermissionEnumTypeWrapper):
 PERMISSION_UNSPECIFIED: Permission.ValueType  # 0
 """Invalid; the ledger refuses it."""
 PERMISSION_READ: Permission.ValueType  # 1
-"""See properties and relationships, their history, and proofs of them."""
+"""See properties, relationships, telemetry and commands, their history, and proofs of them."""
 PERMISSION_WRITE: Permission.ValueType  # 2
-"""Change properties."""
+"""Change properties, record telemetry, and, as a device, answer commands."""
 PERMISSION_RELATE: Permission.ValueType  # 3
 """Add and remove relationships that start from the twin."""
 PERMISSION_TRANSFER: Permission.ValueType  # 4
 """Transfer the twin to another member, or retire it. Applies to the whole twin only."""
 PERMISSION_ADMINISTER: Permission.ValueType  # 5
 """Change the twin's rules and sign-offs at and below a path."""
+PERMISSION_COMMAND: Permission.ValueType  # 6
+"""Send commands to the twin's devices."""
 global___Permission = Permission
 
 class _Effect:
@@ -92,8 +96,8 @@ class AccessRule(google.protobuf.message.Message):
     EXPIRES_AT_US_FIELD_NUMBER: builtins.int
     path: builtins.str
     """The part of the twin that it covers, including everything below: empty for the whole twin;
-    reported or desired, followed by segments of a property's path; or relationship, followed by
-    a name and a target.
+    reported, desired, telemetry or command, followed by segments of the name of a property, a
+    series or a command; or relationship, followed by a name and a target.
     """
     subject: builtins.str
     """Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or

@@ -479,14 +479,14 @@ def value_of(m: Any) -> Any:
 
 
 def is_policy_path(path: str, depth: int = 16) -> bool:
-    of_property = f"(reported|desired)(/{SEGMENT}){{0,{depth}}}"
+    of_property = f"(reported|desired|telemetry|command)(/{SEGMENT}){{0,{depth}}}"
     return matches(f"|{of_property}|relationship(/{RELATIONSHIP}(/{TWIN})?)?", path)
 
 
 def are_permissions(m: Any) -> bool:
     """Whether the permissions of a rule or a sign-off are well-formed at its path."""
-    given, related = list(m.permissions), m.path.split("/")[0] == "relationship"
-    possible = {1, 3, 5} if related else {1, 2, 5} if m.path else {1, 2, 3, 4, 5}
+    others = {"": {2, 3, 4, 6}, "relationship": {3}, "command": {2, 6}}
+    given, possible = list(m.permissions), {1, 5} | others.get(m.path.split("/")[0], {2})
     return 1 <= len(set(given)) == len(given) and set(given) <= possible
 
 
@@ -813,8 +813,8 @@ def both_roots(
 
 # "Policy"
 
-WRITE, RELATE, TRANSFER, ADMINISTER = 2, 4, 8, 16
-DEFAULT_RULES: Final = {"admin": 31, "operator": 15, "device": 3}
+WRITE, RELATE, TRANSFER, ADMINISTER, COMMAND = 2, 4, 8, 16, 32
+DEFAULT_RULES: Final = {"admin": 63, "operator": 47, "device": 3}
 
 
 class Author(NamedTuple):

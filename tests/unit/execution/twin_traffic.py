@@ -34,11 +34,15 @@ ROLES: Final = {"op": Role.OPERATOR, "dev": Role.DEVICE, "aud": Role.AUDITOR}
 PATHS: Final = ("a", "a/b", "a/b/c", "d", "e", "f")
 ODD_PATHS: Final = ("a/b/c/d", "", "a//b", "é")
 POLICY_PATHS: Final = {
-    "": (1, 2, 3, 4, 5),
+    "": (1, 2, 3, 4, 5, 6),
     "reported": (1, 2, 5),
     "reported/a": (1, 2, 5),
     "reported/a/b": (1, 2, 5),
     "desired/d": (2, 5),
+    "telemetry": (1, 2, 5),
+    "telemetry/a": (2, 5),
+    "command": (1, 2, 5, 6),
+    "command/a": (2, 6),
     "relationship": (3, 5),
     "relationship/feeds": (1, 3, 5),
     "relationship/feeds/t1": (3, 5),
@@ -202,7 +206,7 @@ class TwinTraffic(Hostile):
     def _guarded(self, chain: Chain) -> Fields:
         """What rules and sign-offs have."""
         path = self._policy_path()
-        possible = tuple(range(7)) if self._is_odd() else POLICY_PATHS.get(path, (1,))
+        possible = tuple(range(8)) if self._is_odd() else POLICY_PATHS.get(path, (1,))
         number = min(len(possible), self._one_of((1, 2, 5)))
         fields: Fields = {"path": path, "permissions": self._random.sample(possible, number)}
         if self._random.random() < 0.2:

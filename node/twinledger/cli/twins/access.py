@@ -57,8 +57,8 @@ def access() -> None:
     """Grants, revokes and explains who may do what to a twin.
 
     SUBJECT says whom a rule is for: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or
-    identity:MEMBER/NAME. A path says which part of the twin it covers: reported, desired or
-    relationship, or something within those, such as reported/motor/speed.
+    identity:MEMBER/NAME. A path says which part of the twin it covers: reported, desired,
+    relationship, telemetry or command, or something within those, such as reported/motor/speed.
     """
 
 

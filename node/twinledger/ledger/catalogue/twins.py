@@ -127,8 +127,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_POLICY_PATH: Entry(
         "The path of the rule is not allowed",
-        "Use an empty path for the whole twin, or reported, desired or relationship and what"
-        " follows it.",
+        "Use an empty path for the whole twin, or reported, desired, relationship, telemetry or"
+        " command and what follows it.",
         INVALID,
     ),
     Code.BAD_SUBJECT: Entry(

@@ -216,17 +216,27 @@ BAD: dict[str, tuple[wire.Operation, Code]] = {
     "a rule at half a path": (rule_at("reported/"), Code.BAD_POLICY_PATH),
     "a rule at half a relationship": (rule_at("relationship/"), Code.BAD_POLICY_PATH),
     "a rule below a relationship": (rule_at("relationship/x/y/z"), Code.BAD_POLICY_PATH),
+    "a rule at half a series": (rule_at("telemetry/"), Code.BAD_POLICY_PATH),
+    "a rule at no command": (rule_at("command/re boot"), Code.BAD_POLICY_PATH),
     "a rule too deep": (rule_at("reported/a/b/c/d/e/f/g/h/i"), Code.BAD_POLICY_PATH),
     "a rule of no effect": (put_rule("a", "everyone", READ, effect=NO_EFFECT), Code.BAD_RULE),
     "a rule of no permission": (put_rule("a", "everyone"), Code.BAD_RULE),
     "a permission twice": (put_rule("a", "everyone", READ, READ), Code.BAD_RULE),
-    "an unknown permission": (put_rule("a", "everyone", Permission(32)), Code.BAD_RULE),
+    "an unknown permission": (put_rule("a", "everyone", Permission(64)), Code.BAD_RULE),
     "writing a relationship": (
         put_rule("a", "everyone", Permission.WRITE, path="relationship"),
         Code.BAD_RULE,
     ),
     "relating a property": (
         put_rule("a", "everyone", Permission.RELATE, path="reported"),
+        Code.BAD_RULE,
+    ),
+    "commanding a series": (
+        put_rule("a", "everyone", Permission.COMMAND, path="telemetry/flow"),
+        Code.BAD_RULE,
+    ),
+    "relating a command": (
+        put_rule("a", "everyone", Permission.RELATE, path="command"),
         Code.BAD_RULE,
     ),
     "handing over a part": (
