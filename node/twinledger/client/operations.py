@@ -9,7 +9,7 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Count, Microseconds, Time
-from twinledger.client.wire import Value, microseconds, request, to_message
+from twinledger.client.wire import Value, microseconds, request, stated_microseconds, to_message
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
@@ -18,15 +18,12 @@ from twinledger.consortium.governance.changes import (
 )
 from twinledger.consortium.governance.changes import Change as ProposedChange
 from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2, governance_pb2, operation_pb2, value_pb2
-
-_SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
-"""The years from 2001 to 2286 in those units; as microseconds, the first months of 1970."""
 
 Operation: TypeAlias = operation_pb2.Operation
 Change: TypeAlias = operation_pb2.PropertyChange
@@ -486,14 +483,7 @@ def submit_evidence(evidence: bytes) -> Operation:
 
 
 def _optional_us(time: Time | None) -> int | None:
-    # A wrong unit would be signed and stay in the history for ever.
-    if type(time) is int and time in _SECONDS_OR_MILLISECONDS:
-        detail = (
-            f"the time {time} would be in 1970: give a datetime with a zone, or microseconds"
-            " instead of seconds or milliseconds"
-        )
-        raise LedgerError(Code.BAD_REQUEST, detail)
-    return None if time is None else microseconds(time)
+    return None if time is None else stated_microseconds(time)
 
 
 def _endorsement(endorsement: KeyEndorsement | None) -> governance_pb2.Endorsement | None:

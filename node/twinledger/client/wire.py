@@ -28,6 +28,9 @@ Value: TypeAlias = Annotated["_Plain | Sequence[Value] | Mapping[str, Value]", U
 """A value as writes accept it; `to_message` checks it."""
 _Plain: TypeAlias = bool | int | float | str | bytes | Timestamp | datetime | None
 
+_SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
+"""The years from 2001 to 2286 in those units; as microseconds, the first months of 1970."""
+
 _READING: Final = Limits(max_value_depth=MAX_DEPTH)
 """A reader accepts any depth that a consortium's limit could have allowed."""
 
@@ -43,6 +46,21 @@ def microseconds(time: datetime | int) -> int:
     if time.tzinfo is None:
         raise LedgerError(Code.BAD_VALUE, f"{time.isoformat()} has no time zone")
     return (time - EPOCH) // timedelta(microseconds=1)
+
+
+def stated_microseconds(time: datetime | int) -> int:
+    """Converts a time that will be signed, where a wrong unit would stay in the history for ever.
+
+    Raises:
+        LedgerError: as `microseconds`; BAD_REQUEST for what looks like seconds or milliseconds.
+    """
+    if type(time) is int and time in _SECONDS_OR_MILLISECONDS:
+        detail = (
+            f"the time {time} would be in 1970: give a datetime with a zone, or microseconds"
+            " instead of seconds or milliseconds"
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return microseconds(time)
 
 
 def to_message(value: Value) -> value_pb2.Value:

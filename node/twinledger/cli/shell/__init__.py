@@ -1,9 +1,9 @@
 """The parts that all commands share. This package defines no command itself.
 
 Read in this order: ``lazy_group`` (finding and running a command), ``examples`` (help texts),
-``failures`` (reporting errors), ``advice`` (printing next steps), ``options`` and ``arguments``
-(parsing), ``connection`` and ``passphrases`` (nodes and keys), ``output`` and ``rendering``
-(printing), ``proving`` (writing proofs).
+``failures`` (reporting errors), ``advice`` (printing next steps), ``options``, ``arguments`` and
+``sample_files`` (parsing), ``connection`` and ``passphrases`` (nodes and keys), ``output`` and
+``rendering`` (printing), ``proving`` (writing proofs).
 
 ``lazy_group``, ``examples``, ``failures``, ``advice``, ``options`` and ``output`` must import
 quickly and without any extra: `--help` and `verify` load them.

@@ -61,6 +61,22 @@ def amounts(texts: Iterable[str]) -> dict[str, float]:
     return numbers
 
 
+def parse_time(text: str) -> tuple[int, bool]:
+    """Parses an ISO 8601 date or time, or microseconds since 1970.
+
+    Returns:
+        The microseconds, and whether the text has no zone, in which case it is read as UTC.
+
+    Raises:
+        ValueError: it is not a time.
+    """
+    if text.removeprefix("-").isdecimal():
+        return int(text), False
+    time = datetime.fromisoformat(text)
+    zoneless = time.tzinfo is None
+    return microseconds(time.replace(tzinfo=UTC) if zoneless else time), zoneless
+
+
 def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) -> int | None:
     """Parses a time to microseconds since 1970; a click callback.
 
@@ -72,17 +88,17 @@ def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) 
     if relative := _RELATIVE_TIME.fullmatch(text):
         seconds = int(relative["count"] or 0) * _SECONDS_OF_UNIT.get(relative["unit"], 0)
         return microseconds(datetime.now(UTC)) + seconds * 1_000_000
+    message = (
+        f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC), or one"
+        " like now-2h (s, m, h or d)"
+    )
     try:
-        return (
-            int(text)
-            if text.lstrip("-").isdecimal()
-            else microseconds(datetime.fromisoformat(text))
-        )
-    except (ValueError, LedgerError) as error:
-        raise click.BadParameter(
-            f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC), or"
-            " one like now-2h (s, m, h or d)"
-        ) from error
+        time_us, zoneless = parse_time(text)
+    except ValueError as error:
+        raise click.BadParameter(message) from error
+    if zoneless:
+        raise click.BadParameter(message)
+    return time_us
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

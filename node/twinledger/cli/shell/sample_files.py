@@ -1,0 +1,150 @@
+"""Reads and writes the samples of one series as CSV: a time and a value on each line.
+
+What is written can be read again, with the same times, values and types. Reading needs no extra.
+"""
+
+import csv
+import io
+import json
+import math
+import re
+import sys
+from dataclasses import dataclass, field
+from datetime import timedelta
+from pathlib import Path
+from typing import Final
+
+from twinledger.cli.shell.arguments import parse_time, value_of
+from twinledger.client.wire import PropertyValue, stated_microseconds
+from twinledger.files.user_files import read_file
+from twinledger.ledger import json_form
+from twinledger.ledger.canonical import EPOCH
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import shortened
+
+HEADER: Final = "time,value"
+
+_INT: Final = re.compile(r"[+-]?\d{1,19}", re.ASCII)
+_DOUBLE: Final = re.compile(r"(?ai)[+-]?((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)")
+"""More than JSON's numbers, because spreadsheets and loggers write more."""
+_WORD: Final = re.compile(r"[A-Za-z][\w -]*\w", re.ASCII)
+
+
+@dataclass(slots=True)
+class SampleFile:
+    """The samples of a file, in its order.
+
+    Attributes:
+        name: What errors call the file.
+        times_us: The times, microseconds since 1970.
+        values: The values: all numbers, or none.
+        lines: The number of each sample's line, from 1.
+        zoneless: Whether any time had no zone, and was read as UTC.
+    """
+
+    name: str
+    times_us: list[int] = field(default_factory=list)
+    values: list[PropertyValue] = field(default_factory=list)
+    lines: list[int] = field(default_factory=list)
+    zoneless: bool = False
+
+
+def read_samples(path: Path) -> SampleFile:
+    """Reads and checks a whole file; `-` is standard input. The first line may be a header.
+
+    Raises:
+        LedgerError: BAD_REQUEST, BAD_VALUE, WRONG_TYPE or NOT_FINITE, naming the line.
+    """
+    is_input = str(path) == "-"
+    samples = SampleFile("standard input" if is_input else str(path))
+    raw = sys.stdin.buffer.read() if is_input else read_file(path, Code.BAD_REQUEST)
+    try:
+        rows = csv.reader(io.StringIO(raw.decode("utf-8-sig"), newline=""), strict=True)
+    except UnicodeDecodeError as error:
+        line = raw.count(b"\n", 0, error.start) + 1
+        raise LedgerError(Code.BAD_REQUEST, f"{samples.name}, line {line}: not UTF-8") from None
+    try:
+        for position, row in enumerate(filter(None, rows)):
+            is_header = position == 0 and not any(map(str.isdigit, row[0]))
+            if not is_header:
+                _add(samples, row, rows.line_num)
+    except (csv.Error, LedgerError) as error:
+        code, detail = (
+            error.args[:2] if isinstance(error, LedgerError) else (Code.BAD_REQUEST, error)
+        )
+        raise LedgerError(code, f"{samples.name}, line {rows.line_num}: {detail}") from None
+    if not samples.lines:
+        raise LedgerError(Code.BAD_REQUEST, f"{samples.name} has no samples")
+    return samples
+
+
+def _add(samples: SampleFile, row: list[str], line: int) -> None:
+    try:
+        time_text, value_text = map(str.strip, row)
+    except ValueError:
+        detail = f"expected a time, a comma and a value, not {_quoted(','.join(row))}"
+        raise LedgerError(Code.BAD_REQUEST, detail) from None
+    try:
+        time_us, zoneless = parse_time(time_text)
+    except ValueError:
+        detail = f"{_quoted(time_text)} is not a time like 2027-03-01 08:00:00"
+        raise LedgerError(Code.BAD_REQUEST, detail) from None
+    value = sample_value(value_text)
+    # A gap that a logger marks with N/A must not be recorded as a text.
+    if samples.values and _is_number(value) != _is_number(samples.values[0]):
+        kind = "a number" if _is_number(value) else "not a number"
+        detail = f"{_quoted(value_text)} is {kind}, unlike the value in line {samples.lines[0]}"
+        raise LedgerError(Code.WRONG_TYPE, detail)
+    samples.times_us.append(stated_microseconds(time_us))
+    samples.values.append(value)
+    samples.lines.append(line)
+    samples.zoneless |= zoneless
+
+
+def sample_value(text: str) -> PropertyValue:
+    """Parses a sample's value: a number, or else as `value_of` does.
+
+    Raises:
+        LedgerError: NOT_FINITE, or BAD_VALUE for an empty text or an int beyond 64 bits.
+    """
+    if not text:
+        raise LedgerError(Code.BAD_VALUE, "the value is missing")
+    if _INT.fullmatch(text):
+        return json_form.value_from_json(int(text))
+    if text.lstrip("+-").isdigit() or not _DOUBLE.fullmatch(text):
+        return value_of(text)
+    if not math.isfinite(float(text)):
+        raise LedgerError(Code.NOT_FINITE, _quoted(text))
+    return float(text)
+
+
+def _is_number(value: PropertyValue) -> bool:
+    return type(value) in (int, float)
+
+
+def _quoted(text: str) -> str:
+    return ascii(shortened(text, 60, "..."))
+
+
+def sample_line(time_us: int, value: PropertyValue) -> str:
+    """Returns a sample as one line of ASCII."""
+    return f"{exact_time_text(time_us)},{_value_text(value)}"
+
+
+def exact_time_text(time_us: int) -> str:
+    """Returns a time in UTC, to the microsecond; a bare number beyond the calendar's range."""
+    try:
+        return (EPOCH + timedelta(microseconds=time_us)).isoformat().replace("+00:00", "Z")
+    except OverflowError:
+        return str(time_us)
+
+
+def _value_text(value: PropertyValue) -> str:
+    if _is_number(value):
+        return repr(value)
+    is_word = isinstance(value, str) and _WORD.fullmatch(value) and not _DOUBLE.fullmatch(value)
+    if is_word and value not in ("true", "false", "null"):
+        return str(value)
+    # As JSON, another member's text cannot pass for a number or for a spreadsheet's formula.
+    text = json.dumps(json_form.value_to_json(value))
+    return '"' + text.replace('"', '""') + '"' if '"' in text or "," in text else text

@@ -1,0 +1,76 @@
+"""Samples as CSV: what is read, what is refused with its line, and that writing loses nothing."""
+
+from pathlib import Path
+
+import pytest
+
+from twinledger.cli.shell.sample_files import HEADER, SampleFile, read_samples, sample_line
+from twinledger.client import Code, LedgerError, PropertyValue, Timestamp
+
+EIGHT_US = 1_803_888_000_000_000
+"""2027-03-01T08:00Z."""
+
+
+def read(tmp_path: Path, content: str | bytes) -> SampleFile:
+    path = tmp_path / "a.csv"
+    path.write_bytes(content.encode() if isinstance(content, str) else content)
+    return read_samples(path)
+
+
+@pytest.mark.parametrize("header", ["", "timestamp,value\r\n", "\ufefftime,flow in m3\n\n"])
+def test_the_header_is_optional(tmp_path: Path, header: str) -> None:
+    samples = read(tmp_path, f"{header}2027-03-01 08:00:00, .5\r\n\n")
+    assert (samples.times_us, samples.values, samples.zoneless) == ([EIGHT_US], [0.5], True)
+
+
+def test_times_may_have_a_zone_or_be_microseconds(tmp_path: Path) -> None:
+    samples = read(tmp_path, f"t,v\n2027-03-01T09:00+01:00,1\n\n{EIGHT_US + 1},2\n")
+    assert samples.times_us == [EIGHT_US, EIGHT_US + 1]
+    assert (samples.lines, samples.zoneless) == ([2, 4], False)
+
+
+@pytest.mark.parametrize(
+    ("line", "code", "words"),
+    [
+        (b"2027-13-01 08:00,1", Code.BAD_REQUEST, "'2027-13-01 08:00' is not a time"),
+        (b"time,value", Code.BAD_REQUEST, "'time' is not a time"),
+        (b"1803888000,1", Code.BAD_REQUEST, "instead of seconds"),
+        (b"2027-03-01,73,9", Code.BAD_REQUEST, "expected a time, a comma and a value"),
+        (b"2027-03-01;73.9", Code.BAD_REQUEST, "expected a time, a comma and a value"),
+        (b'2027-03-01,"1"2', Code.BAD_REQUEST, "expected after"),
+        (b"2027-03-01,\xff", Code.BAD_REQUEST, "not UTF-8"),
+        (b"2027-03-01,", Code.BAD_VALUE, "missing"),
+        (b"2027-03-01,9223372036854775808", Code.BAD_VALUE, "64 bits"),
+        (b"2027-03-01,N/A", Code.WRONG_TYPE, "not a number, unlike the value in line 1"),
+        (b"2027-03-01,nan", Code.NOT_FINITE, "nan"),
+        (b"2027-03-01,1e999", Code.NOT_FINITE, "1e999"),
+    ],
+)
+def test_a_fault_names_its_line(tmp_path: Path, line: bytes, code: Code, words: str) -> None:
+    with pytest.raises(LedgerError) as raised:
+        read(tmp_path, b"2027-03-01,1\n" + line)
+    assert raised.value.code is code
+    assert "a.csv, line 2: " in raised.value.detail
+    assert words in raised.value.detail
+
+
+def test_a_file_without_samples_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(LedgerError, match="has no samples"):
+        read(tmp_path, "time,value\n")
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        [0.1 + 0.2, -0.0, 1e300, 5e-324, 5.0],
+        [-(2**63), 2**63 - 1, 0],
+        ["on", "true", "nan", "13", "", " a", 'a,"b"\n', "=1+1", "\x1b[0m", "é", "Infinity"],
+        [True, None, b"\0", Timestamp(1), [1, 2.0], {"a": {"$b": "c"}}],
+    ],
+)
+def test_what_is_written_is_read_again(tmp_path: Path, values: list[PropertyValue]) -> None:
+    times = [EIGHT_US + 1, -(2**63), *range(len(values) - 2)]
+    lines = [HEADER, *map(sample_line, times, values)]
+    assert all(line.isascii() and line.isprintable() and ",=" not in line for line in lines)
+    samples = read(tmp_path, "\n".join(lines))
+    assert (samples.times_us, repr(samples.values)) == (times, repr(values))
