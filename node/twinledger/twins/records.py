@@ -152,6 +152,11 @@ class Origin:
     height: int
     index: int
 
+    @property
+    def effective_time_us(self) -> int:
+        """The device's time if it was stated, else the block's."""
+        return self.block_time_us if self.observed_at_us is None else self.observed_at_us
+
     def encode(self) -> bytes:
         """Returns the canonical map."""
         observed = None if self.observed_at_us is None else Timestamp(self.observed_at_us)

@@ -70,6 +70,9 @@ class Context(NamedTuple):
         authors: The transaction's authors, as registered now; none of them is revoked.
         transaction_index: The transaction's position in the block.
         operation_index: The operation's position in the transaction.
+        replayed: Whether the ledger has committed the operation, and a reader applies it again to
+            rebuild its twin (``execution.rebuilding``). The state then holds only that twin and
+            the authors only their names, so checks that need more must be left out.
     """
 
     chain_id: bytes
@@ -81,6 +84,7 @@ class Context(NamedTuple):
     authors: tuple[IdentityRecord, ...]
     transaction_index: int
     operation_index: int
+    replayed: bool = False
 
     @property
     def first_member(self) -> MemberName:

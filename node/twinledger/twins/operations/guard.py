@@ -7,7 +7,7 @@ from the twin's records needs `Guard.shows` or `Guard.shows_twin` first.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from twinledger.consortium.identities import IdentityRecord
@@ -27,12 +27,13 @@ class Guard(NamedTuple):
     twin: TwinRecord
     access: Access
     authors: tuple[IdentityRecord, ...]
+    replayed: bool
 
     @classmethod
     def of(cls, state: StateView, twin: TwinRecord, context: Context) -> Guard:
         """Returns the guard of a twin for one operation."""
         access = Access(twin.owner, load_policy(state, twin.twin_id), context.time_us)
-        return cls(twin, access, context.authors)
+        return cls(twin, access, context.authors, context.replayed)
 
     def require(
         self, permission: Permission, paths: Sequence[str], expected_version: int | None
@@ -42,7 +43,9 @@ class Guard(NamedTuple):
         Raises:
             LedgerError: ACCESS_DENIED, SIGN_OFF_MISSING or VERSION_MISMATCH.
         """
-        twin, access, authors = self
+        twin, access, authors, replayed = self
+        if replayed:
+            return
         # Without a policy all paths are decided alike, by the default rules: this is the hot path.
         for path in paths[:1] if access.policy is NO_POLICY else paths:
             if not any(access.decide(author, permission, path).allowed for author in authors):
@@ -60,7 +63,7 @@ class Guard(NamedTuple):
 
     def require_signed(self, sign_off: SignOff) -> None:
         """Raises SIGN_OFF_MISSING if too few of a sign-off's parties have signed."""
-        if signed_enough(sign_off, self.authors):
+        if self.replayed or signed_enough(sign_off, self.authors):
             return
         detail = f"this change of {self.twin.twin_id} needs more signatures"
         if self.shows_twin(sign_off.path):  # then `access explain` lists the sign-off too
@@ -90,12 +93,13 @@ class Guard(NamedTuple):
         return f"{who} no {(permission.name or '').lower()} permission for {self.part(path)}"
 
 
-def require_keeper(authors: Iterable[IdentityRecord], member: MemberName, action: str) -> None:
+def require_keeper(context: Context, member: MemberName, action: str) -> None:
     """Checks that some author may create a member's twins or accept twins for it.
 
     Raises:
         LedgerError: ACCESS_DENIED, which names the `action`.
     """
-    if not any(author.role in KEEPERS and author.member == member for author in authors):
+    signed = any(each.role in KEEPERS and each.member == member for each in context.authors)
+    if not (signed or context.replayed):
         detail = f"{action} needs the signature of an admin or operator of {member}"
         raise LedgerError(Code.ACCESS_DENIED, detail)

@@ -93,7 +93,7 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     """
     owner = context.first_member
     twin_id = operation.twin_id
-    require_keeper(context.authors, owner, f"creating {twin_id}")
+    require_keeper(context, owner, f"creating {twin_id}")
     if find_twin(state, twin_id) is not None:
         raise LedgerError(Code.TWIN_EXISTS, twin_id)
     unborn = TwinRecord(
@@ -191,7 +191,7 @@ def retire(state: StateDraft, operation: RetireTwin, context: Context) -> Event:
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     guard.require(Permission.TRANSFER, (WHOLE_TWIN,), operation.expected_version)
-    if operation.successor_id is not None:
+    if operation.successor_id is not None and not context.replayed:
         load_twin(state, operation.successor_id)
     ended = replace(twin, retired=True, successor_id=operation.successor_id)
     return store_update(state, ended, context, EventKind.TWIN_RETIRED)

@@ -209,11 +209,11 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     guard.require(Permission.TRANSFER, (WHOLE_TWIN,), operation.expected_version)
-    if load_consortium(state).member(operation.new_owner) is None:
+    if not context.replayed and load_consortium(state).member(operation.new_owner) is None:
         raise LedgerError(Code.MEMBER_NOT_FOUND, operation.new_owner)
     if operation.new_owner == twin.owner:
         raise LedgerError(Code.ALREADY_OWNER, f"{twin.twin_id} belongs to {twin.owner}")
-    require_keeper(context.authors, operation.new_owner, f"accepting {twin.twin_id}")
+    require_keeper(context, operation.new_owner, f"accepting {twin.twin_id}")
     handed = replace(twin, owner=operation.new_owner)
     return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
 

@@ -51,7 +51,8 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
     """
     source = load_active_twin(state, operation.source_id)
     key = _check_relate(state, source, operation, context)
-    load_active_twin(state, operation.target_id)
+    if not context.replayed:
+        load_active_twin(state, operation.target_id)
     if state.get(key) is not None:
         detail = f"{operation.source_id} already has the {_label(operation)}"
         raise LedgerError(Code.RELATIONSHIP_EXISTS, detail)

@@ -1,0 +1,165 @@
+"""Rebuilds one twin from its updates, for a reader who has the history but not the state.
+
+Each update goes through the `apply` that the ledger executed, on a state that holds only this twin,
+so no effect is defined twice. `Context.replayed` leaves out the checks that need the rest of the
+ledger. An operation that reads the rest anyway is refused, so the result is never silently wrong.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.operations.kind import Context
+from twinledger.execution.overlay import Overlay
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import RANGES, Limits
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.roles import Role
+from twinledger.ledger.untrusted import quoted
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.reading import find_twin, load_twin
+from twinledger.twins.records import Origin, TwinRecord
+from twinledger.twins.state_kinds import Readers, kind_of, twin_leaves
+from twinledger.twins.tree import TwinLeaf
+from twinledger.v1.operation_pb2 import Operation
+
+_WIDEST_LIMITS: Final = Limits(**{name: greatest for name, (_, greatest) in RANGES.items()})
+"""An update met the limits of its day, whatever they were."""
+_OF_ONE_TWIN: Final = (Readers.TWIN_READERS, Readers.TWIN_ADMINISTRATORS, Readers.PATH_READERS)
+_OWN_FIELDS: Final = ("model", "owner", "retired", "successor_id")
+"""The fields of a twin's record that an update may change."""
+
+
+class Update(NamedTuple):
+    """A committed operation on the twin, with its position in its transaction and its origin."""
+
+    operation: Operation
+    operation_index: int
+    origin: Origin
+
+
+class Rebuilt(NamedTuple):
+    """A twin's record and its leaves in order of key. Salts and the tree's root are not rebuilt."""
+
+    record: TwinRecord
+    leaves: list[TwinLeaf]
+
+
+class ByBlockTime:
+    """A twin after the updates that were added so far. It is also the state that they run on."""
+
+    def __init__(self, twin_id: TwinId) -> None:
+        self._twin_id = twin_id
+        self._records: dict[bytes, bytes] = {}
+        self._tallies: dict[bytes, int] = {}
+
+    def add(self, update: Update) -> Mapping[bytes, bytes | None]:
+        """Applies the twin's next update and returns the records that it wrote or deleted.
+
+        Raises:
+            LedgerError: the operation's own error, if it does not follow from the earlier ones.
+        """
+        draft = Overlay(self)
+        kind, value = read_operation(update.operation, _WIDEST_LIMITS)
+        kind.apply(draft, value, _context(update))
+        _merge(self._records, draft.changes)
+        _merge(self._tallies, draft.tallies)
+        return draft.changes
+
+    def twin(self) -> Rebuilt | None:
+        """Returns the twin, or None before its creation."""
+        record = find_twin(self, self._twin_id)
+        return None if record is None else _rebuilt(record, self._records)
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns a record of the twin, or raises INTERNAL for any other key."""
+        kind = kind_of(key, Code.INTERNAL)
+        twin_id = key[len(kind.prefix) :].partition(b"/")[0]
+        if kind.readers not in _OF_ONE_TWIN or twin_id != self._twin_id.encode():
+            raise LedgerError(Code.INTERNAL, f"a replayed operation reads {quoted(key)}")
+        return self._records.get(key)
+
+    def tally(self, key: bytes) -> int:
+        """Returns a count, as far as this twin's updates contributed to it."""
+        return self._tallies.get(key, 0)
+
+
+class ByDeviceTime:
+    """A twin at a time of its devices, according to the updates that were added so far.
+
+    Each part has the value that the ledger stored for the update with the latest time that is not
+    after `time_us`; of updates with equal times, the later in the ledger counts. An update's time
+    is its `observed_at`, or else its block's. Model and owner begin as the twin was created.
+    """
+
+    def __init__(self, twin_id: TwinId, time_us: int) -> None:
+        self._twin_id = twin_id
+        self._time_us = time_us
+        self._ledger = ByBlockTime(twin_id)
+        self._records: dict[bytes, bytes] = {}
+        self._fields: dict[str, Any] = {}
+        self._written_us: dict[bytes | str, int] = {}
+        """The time of each field and record, also of a deleted one: a late report may be older."""
+
+    def add(self, update: Update) -> None:
+        """Applies the twin's next update, as `ByBlockTime.add` does."""
+        before = find_twin(self._ledger, self._twin_id)
+        changes = self._ledger.add(update)
+        after = load_twin(self._ledger, self._twin_id)
+        if before is None:
+            self._fields = {name: getattr(after, name) for name in _OWN_FIELDS}
+        time_us = update.origin.effective_time_us
+        if time_us > self._time_us:
+            return
+        _merge(self._records, {k: v for k, v in changes.items() if self._claims(k, time_us)})
+        for name in _OWN_FIELDS:
+            value = getattr(after, name)
+            if value != getattr(before or after, name) and self._claims(name, time_us):
+                self._fields[name] = value
+
+    def twin(self) -> Rebuilt | None:
+        """Returns the twin, or None if every update is later. Its version is the newest added."""
+        if not self._written_us:
+            return None
+        record = replace(load_twin(self._ledger, self._twin_id), **self._fields)
+        return _rebuilt(record, self._records)
+
+    def _claims(self, part: bytes | str, time_us: int) -> bool:
+        """Notes a write of a part, and returns whether it is the latest."""
+        latest_us = self._written_us[part] = max(time_us, self._written_us.get(part, time_us))
+        return time_us == latest_us
+
+
+def _context(update: Update) -> Context:
+    origin = update.origin
+    return Context(
+        chain_id=b"",
+        limits=_WIDEST_LIMITS,
+        height=origin.height,
+        time_us=origin.block_time_us,
+        transaction_id=origin.transaction_id,
+        salt=bytes(16),
+        authors=tuple([IdentityRecord(name, b"", Role.DEVICE) for name in origin.authors]),
+        transaction_index=origin.index,
+        operation_index=update.operation_index,
+        replayed=True,
+    )
+
+
+def _merge(entries: dict[bytes, Any], changes: Mapping[bytes, Any]) -> None:
+    """Stores changes. Deleted records and counts of 0 take no memory."""
+    for key, value in changes.items():
+        if value:
+            entries[key] = value
+        else:
+            entries.pop(key, None)
+
+
+def _rebuilt(record: TwinRecord, records: Mapping[bytes, bytes]) -> Rebuilt:
+    def scan(prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+        return (each for each in records.items() if each[0].startswith(prefix))
+
+    return Rebuilt(record, sorted(twin_leaves(scan, record.twin_id).values()))

@@ -1,0 +1,171 @@
+"""A twin that is rebuilt from its updates is the twin that execution stored."""
+
+import random
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain, replace_effect
+from tests.unit.execution.twin_traffic import LIMITS, TwinTraffic, populated
+from tests.unit.ledger.refusals import refused
+from twinledger.client import operations as op
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.consensus import EntryKind
+from twinledger.execution.rebuilding import ByBlockTime, ByDeviceTime, Rebuilt, Update
+from twinledger.execution.results import Execution
+from twinledger.ledger.canonical import decode
+from twinledger.ledger.errors import Code
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.trees.state_tree_page import EMPTY
+from twinledger.node.services.updates import updates_of
+from twinledger.storage.chain.reader import StoredBlock
+from twinledger.twins.operations.kind import TwinOperationKind
+from twinledger.twins.operations.registry import KINDS
+from twinledger.twins.reading import load_twin
+from twinledger.twins.state_kinds import twin_leaves
+
+PUMP = TwinId("pump-7")
+
+
+class RecordingChain(Chain):
+    """Keeps every update, as a history would return it."""
+
+    def __init__(self) -> None:
+        super().__init__(LIMITS)
+        self.updates: list[tuple[TwinId, Update]] = []
+
+    def execute(
+        self, payload: bytes, term: int = 1, kind: EntryKind = EntryKind.BLOCK
+    ) -> Execution:
+        done = super().execute(payload, term, kind)
+        block = StoredBlock(done.header.encode(), kind, payload, tuple(done.receipts), ())
+        for each in map(TwinUpdate.from_message, updates_of(block)):
+            update = Update(each.operation, each.operation_index, each.origin)
+            self.updates.append((TwinId(each.twin_id), update))
+        return done
+
+    def stored(self, twin_id: TwinId) -> Rebuilt:
+        leaves = twin_leaves(self.state.scan, twin_id).values()
+        return Rebuilt(load_twin(self.state, twin_id), sorted(leaves))
+
+
+def comparable(twin: Rebuilt | None) -> object:
+    """Returns all of a twin but its salts and its tree's root."""
+    assert twin is not None
+    record = replace(twin.record, property_root=EMPTY, property_height=0)
+    return record, [(leaf.key, leaf.record) for leaf in twin.leaves]
+
+
+def compare_at_every_height(seed: int) -> Iterator[str]:
+    """Yields the kind of every update that was replayed."""
+    chain, traffic = RecordingChain(), TwinTraffic(seed)
+    populated(chain)
+    sign_off = {"path": "reported", "permissions": [2], "required": 1, "parties": ["member:maker"]}
+    fields: Any = {"twin_id": "t0", "sign_off": sign_off}  # the traffic seldom finds one to delete
+    assert chain.submit(op.Operation(put_sign_off=fields)).committed
+    rebuilt: dict[TwinId, ByBlockTime] = {}
+    for _ in range(12):
+        chain.newest = chain.execute(traffic.block(chain, 25))
+        chain.state.take(chain.newest)
+        for twin_id, update in chain.updates:
+            rebuilt.setdefault(twin_id, ByBlockTime(twin_id)).add(update)
+            yield str(update.operation.WhichOneof("kind"))
+        chain.updates.clear()
+        for twin_id, each in rebuilt.items():
+            assert comparable(each.twin()) == comparable(chain.stored(twin_id))
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_the_updates_rebuild_what_execution_stored_at_every_height(seed: int) -> None:
+    assert len(list(compare_at_every_height(seed))) > 10
+
+
+@pytest.mark.full
+def test_every_kind_of_update_rebuilds_what_execution_stored() -> None:
+    replayed = {kind for seed in range(3, 50) for kind in compare_at_every_height(seed)}
+    assert replayed == {name for name, kind in KINDS.items() if isinstance(kind, TwinOperationKind)}
+
+
+def history(*operations: op.Operation) -> list[Update]:
+    chain = RecordingChain()
+    for operation in operations:
+        assert chain.submit(operation, by=[UTILITY, MAKER]).committed
+    return [update for twin_id, update in chain.updates if twin_id == PUMP]
+
+
+def at_device_time(updates: list[Update], time_us: int) -> Rebuilt | None:
+    fold = ByDeviceTime(PUMP, time_us)
+    for update in updates:
+        fold.add(update)
+    return fold.twin()
+
+
+def values(updates: list[Update], time_us: int) -> dict[str, Any]:
+    twin = at_device_time(updates, time_us)
+    assert twin is not None
+    records: dict[str, Any] = {leaf.key.decode(): decode(leaf.record) for leaf in twin.leaves}
+    return {key: record.get("value") for key, record in records.items()}
+
+
+def test_an_operation_that_reads_beyond_its_twin_is_refused(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    (created,) = history(op.create_twin(PUMP))
+    replace_effect(monkeypatch, "create_twin", lambda state, *_: state.get(b"twin/pump-77"))
+    with refused(Code.INTERNAL, "twin/pump-77"):
+        ByBlockTime(PUMP).add(created)
+
+
+def test_the_order_in_which_reports_arrive_makes_no_difference_by_device_time() -> None:
+    reports = [op.update_twin(PUMP, set={"flow": time}, observed_at=time) for time in range(1, 9)]
+    random.Random(0).shuffle(reports)
+    updates = history(op.create_twin(PUMP), *reports)
+    assert at_device_time(updates, 0) is None
+    for time in range(1, 11):
+        assert values(updates, time) == {"reported/flow": min(time, 8)}
+
+
+def test_without_a_stated_time_the_block_time_counts_and_of_equal_times_the_later_update() -> None:
+    updates = history(
+        op.create_twin(PUMP, set={"flow": 1.5}),
+        op.update_twin(PUMP, set={"flow": 2}),
+        op.update_twin(PUMP, set={"flow": 3}, observed_at=5),
+    )
+    assert repr(values(updates, START_US - 1)) == "{'reported/flow': 3.0}"
+    assert repr(values(updates, START_US)) == "{'reported/flow': 2.0}"
+
+
+def test_a_late_report_does_not_bring_back_what_was_removed_after_it() -> None:
+    updates = history(
+        op.create_twin(PUMP, set={"note": "a"}, observed_at=1),
+        op.relate(PUMP, "feeds", PUMP, observed_at=2),
+        op.update_twin(PUMP, delete=["note"], observed_at=5),
+        op.unrelate(PUMP, "feeds", PUMP, observed_at=5),
+        op.update_twin(PUMP, set={"note": "b"}, observed_at=3),
+    )
+    assert values(updates, 4) == {"relationship/feeds/pump-7": None, "reported/note": "b"}
+    assert values(updates, 5) == {}
+
+
+def test_an_increment_reports_the_total_that_the_ledger_stored() -> None:
+    updates = history(
+        op.create_twin(PUMP, set={"starts": 10}, observed_at=9),
+        op.update_twin(PUMP, increment={"starts": 1}, observed_at=3),
+    )
+    assert values(updates, 3) == {"reported/starts": 11}
+
+
+def test_owner_and_retirement_follow_their_own_times() -> None:
+    updates = history(
+        op.create_twin(PUMP, observed_at=1),
+        op.transfer_twin(PUMP, "maker"),
+        op.retire_twin(PUMP, observed_at=4),
+    )
+    twins = [at_device_time(updates, time) for time in (3, 4, START_US)]
+    assert [(twin.record.owner, twin.record.retired) for twin in twins if twin] == [
+        ("utility", False),
+        ("utility", True),
+        ("maker", True),
+    ]
