@@ -130,6 +130,7 @@ PROVEN: dict[str, Read] = {
 
 UNPROVEN: dict[str, str] = {
     "LedgerService.SubmitBatch": "the SDK does not use it: it sends over SubmitStream",
+    "LedgerService.Simulate": "what would happen is on no ledger; the SDK says it is unproven",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
     "OperatorService.GetStatus": "how the node itself is, which only it knows",
     "OperatorService.TransferLeadership": "what the node itself did",

@@ -21,6 +21,7 @@ from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
+from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.sending.pipeline import Pipeline, Source, TransactionInput, results_of
 from twinledger.client.sending.sender import Sender, receipt_of
@@ -162,6 +163,24 @@ class Ledger:
             LedgerError: as `submit` does, but `Rejected` only if a block has already rejected it.
         """
         return await self._sender.submit(transaction, Wait.NONE, timeout_seconds)
+
+    async def simulate(
+        self,
+        *operations: Operation,
+        co_authors: Sequence[str] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> Simulation:
+        """Returns what `submit` would do now, and changes nothing. The answer is not proven.
+
+        This client's identity is the first author. It must be allowed to read all of each twin that
+        would change, and twins that are hidden from it count as absent. Only admins and auditors
+        may name `co_authors`, such as `maker/admin`, whose keys they do not need.
+
+        Raises:
+            Rejected: it would have no effect; the error is the one that `submit` would raise.
+            LedgerError: it would be refused; ACCESS_DENIED if this identity may not simulate it.
+        """
+        return await self._sender.simulate(operations, timeout_seconds, co_authors)
 
     async def prove(
         self,

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, ParamSpec, TypeVar
 
-from twinledger.execution.results import StateReader
+from twinledger.execution.results import JudgedState
 from twinledger.ledger.catalogue import REJECTIONS
 from twinledger.ledger.catalogue.recovery import RECOVERY
 from twinledger.ledger.errors import Code, LedgerError
@@ -57,7 +57,7 @@ class OwnState:
 
     __slots__ = ("_failure", "_reader")
 
-    def __init__(self, reader: StateReader) -> None:
+    def __init__(self, reader: JudgedState) -> None:
         self._reader = reader
         self._failure: Exception | None = None
 

@@ -35,7 +35,7 @@ class Prepared:
 
 def prepare(raw: bytes, limits: Limits, chain_id: bytes) -> Prepared:
     """Parses a transaction and checks its chain and signatures. No bytes make it raise."""
-    transaction = attempt(_read, raw, limits)
+    transaction = attempt(read_transaction, raw, limits)
     if isinstance(transaction, LedgerError):
         return Prepared(raw, None, _without_traceback(transaction), limits)
     refusal = attempt(_check, transaction, chain_id)
@@ -50,7 +50,7 @@ def _without_traceback(error: LedgerError) -> LedgerError:
     return error.with_traceback(None)
 
 
-def _read(raw: bytes, limits: Limits) -> Transaction:
+def read_transaction(raw: bytes, limits: Limits) -> Transaction:
     """Parses a transaction; raises TOO_LARGE if its work exceeds that of a whole block."""
     transaction = parse(raw, limits)
     work = work_of(transaction)

@@ -19,8 +19,8 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate
 
 
-class StateReader(CountedState, PageReader, Protocol):
-    """The agreed state exactly after the parent block, and the pages of its trees."""
+class JudgedState(CountedState, Protocol):
+    """The agreed state exactly after the parent block: all that judging a transaction reads."""
 
     def seen(self, transaction_id: TransactionId) -> bool:
         """Returns whether a block up to the parent used up this id.
@@ -29,6 +29,10 @@ class StateReader(CountedState, PageReader, Protocol):
         older ones it does not matter, because those transactions have expired.
         """
         ...
+
+
+class StateReader(JudgedState, PageReader, Protocol):
+    """That state, and the pages of its trees."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -137,6 +137,11 @@ def check_signatures(transaction: Transaction) -> None:
             keys.verify(author.public_key, message, signature)
         except LedgerError as error:
             raise LedgerError(error.code, f"of {author.identity}") from None
+    check_key_proofs(transaction)
+
+
+def check_key_proofs(transaction: Transaction) -> None:
+    """Verifies the proof of every key being registered, or raises BAD_SIGNATURE."""
     for kind, operation in transaction.operations:
         if kind.key_proofs is not None:
             for proof in kind.key_proofs(operation):

@@ -11,6 +11,7 @@ import google.protobuf.internal.enum_type_wrapper
 import google.protobuf.message
 import sys
 import twinledger.v1.block_pb2
+import twinledger.v1.twin_service_pb2
 import typing
 
 if sys.version_info >= (3, 10):
@@ -313,6 +314,65 @@ class SubmitStreamResponse(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["results", b"results"]) -> None: ...
 
 global___SubmitStreamResponse = SubmitStreamResponse
+
+@typing.final
+class SimulateRequest(google.protobuf.message.Message):
+    """Asks what a transaction would do. The caller is its first author."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    OPERATIONS_FIELD_NUMBER: builtins.int
+    CO_AUTHORS_FIELD_NUMBER: builtins.int
+    @property
+    def operations(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+        """Its serialized Operations, in order."""
+
+    @property
+    def co_authors(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Its other authors, member/name each. Only admins and auditors may name any."""
+
+    def __init__(
+        self,
+        *,
+        operations: collections.abc.Iterable[builtins.bytes] | None = ...,
+        co_authors: collections.abc.Iterable[builtins.str] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["co_authors", b"co_authors", "operations", b"operations"]) -> None: ...
+
+global___SimulateRequest = SimulateRequest
+
+@typing.final
+class SimulateResponse(google.protobuf.message.Message):
+    """What a transaction would do as the only one of the next block."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    RECEIPT_FIELD_NUMBER: builtins.int
+    BEFORE_FIELD_NUMBER: builtins.int
+    AFTER_FIELD_NUMBER: builtins.int
+    @property
+    def receipt(self) -> twinledger.v1.block_pb2.Receipt:
+        """Its receipt. The transaction's id is made up, and so are the hashes and origins that contain it."""
+
+    @property
+    def before(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.twin_service_pb2.Twin]:
+        """The twins that it would update, as they are now, in the order of their ids."""
+
+    @property
+    def after(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.twin_service_pb2.Twin]:
+        """Those twins afterwards, and those that it would create, in the order of their ids."""
+
+    def __init__(
+        self,
+        *,
+        receipt: twinledger.v1.block_pb2.Receipt | None = ...,
+        before: collections.abc.Iterable[twinledger.v1.twin_service_pb2.Twin] | None = ...,
+        after: collections.abc.Iterable[twinledger.v1.twin_service_pb2.Twin] | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["receipt", b"receipt"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["after", b"after", "before", b"before", "receipt", b"receipt"]) -> None: ...
+
+global___SimulateResponse = SimulateResponse
 
 @typing.final
 class GetTransactionRequest(google.protobuf.message.Message):

@@ -50,6 +50,11 @@ class LedgerServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitStreamRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitStreamResponse.FromString,
                 _registered_method=True)
+        self.Simulate = channel.unary_unary(
+                '/twinledger.v1.LedgerService/Simulate',
+                request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SimulateRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SimulateResponse.FromString,
+                _registered_method=True)
         self.GetTransaction = channel.unary_unary(
                 '/twinledger.v1.LedgerService/GetTransaction',
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.GetTransactionRequest.SerializeToString,
@@ -108,6 +113,15 @@ class LedgerServiceServicer(object):
 
     def SubmitStream(self, request_iterator, context):
         """Submits an endless stream. Results return as they become known, in any order.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Simulate(self, request, context):
+        """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
+        answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
+        the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -181,6 +195,11 @@ def add_LedgerServiceServicer_to_server(servicer, server):
                     servicer.SubmitStream,
                     request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitStreamRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SubmitStreamResponse.SerializeToString,
+            ),
+            'Simulate': grpc.unary_unary_rpc_method_handler(
+                    servicer.Simulate,
+                    request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SimulateRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SimulateResponse.SerializeToString,
             ),
             'GetTransaction': grpc.unary_unary_rpc_method_handler(
                     servicer.GetTransaction,
@@ -300,6 +319,33 @@ class LedgerService(object):
             '/twinledger.v1.LedgerService/SubmitStream',
             twinledger_dot_v1_dot_ledger__service__pb2.SubmitStreamRequest.SerializeToString,
             twinledger_dot_v1_dot_ledger__service__pb2.SubmitStreamResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Simulate(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.LedgerService/Simulate',
+            twinledger_dot_v1_dot_ledger__service__pb2.SimulateRequest.SerializeToString,
+            twinledger_dot_v1_dot_ledger__service__pb2.SimulateResponse.FromString,
             options,
             channel_credentials,
             insecure,

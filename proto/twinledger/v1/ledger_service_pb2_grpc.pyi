@@ -41,6 +41,15 @@ class LedgerServiceStub:
     ]
     """Submits an endless stream. Results return as they become known, in any order."""
 
+    Simulate: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.ledger_service_pb2.SimulateRequest,
+        twinledger.v1.ledger_service_pb2.SimulateResponse,
+    ]
+    """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
+    answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
+    the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
+    """
+
     GetTransaction: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.GetTransactionRequest,
         twinledger.v1.ledger_service_pb2.GetTransactionResponse,
@@ -109,6 +118,15 @@ class LedgerServiceAsyncStub:
         twinledger.v1.ledger_service_pb2.SubmitStreamResponse,
     ]
     """Submits an endless stream. Results return as they become known, in any order."""
+
+    Simulate: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.ledger_service_pb2.SimulateRequest,
+        twinledger.v1.ledger_service_pb2.SimulateResponse,
+    ]
+    """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
+    answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
+    the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
+    """
 
     GetTransaction: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.GetTransactionRequest,
@@ -184,6 +202,17 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[collections.abc.Iterator[twinledger.v1.ledger_service_pb2.SubmitStreamResponse], collections.abc.AsyncIterator[twinledger.v1.ledger_service_pb2.SubmitStreamResponse]]:
         """Submits an endless stream. Results return as they become known, in any order."""
+
+    @abc.abstractmethod
+    def Simulate(
+        self,
+        request: twinledger.v1.ledger_service_pb2.SimulateRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.ledger_service_pb2.SimulateResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.SimulateResponse]]:
+        """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
+        answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
+        the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
+        """
 
     @abc.abstractmethod
     def GetTransaction(

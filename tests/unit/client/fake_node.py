@@ -303,6 +303,9 @@ class FakeNode(
     def SubmitBatch(self, request: Any, context: Any) -> Any:
         raise NotImplementedError  # the SDK uses the stream
 
+    def Simulate(self, request: Any, context: Any) -> Any:
+        raise NotImplementedError  # it needs real execution
+
     def ListEvidence(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)
         return pb.ListEvidenceResponse(evidence=self.ledger.evidence)

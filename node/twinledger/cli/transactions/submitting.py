@@ -11,6 +11,7 @@ from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColum
 
 from twinledger.cli.shell.advice import completed, next_command
 from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.dry_runs import print_simulation
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import print_json, print_json_line, print_warnings, warnings_json
 from twinledger.cli.shell.proving import print_proof, save_proof
@@ -148,6 +149,20 @@ async def submit_lines(
         report.add_outcome(outcome)
 
 
+def _only_transaction(lines: Iterable[bytes], option: str) -> list[Operation]:
+    transactions = [transaction for _, transaction in _transactions(lines)]
+    if len(transactions) != 1:
+        raise click.UsageError(f"{option} is for one transaction, not {len(transactions)}")
+    return transactions[0]
+
+
+def simulate_line(lines: Iterable[bytes], connection: Connection, *, as_json: bool) -> None:
+    """Prints what one transaction would do, or raises the error that it would get."""
+    transaction = _only_transaction(lines, "--dry-run")
+    simulation = connection.run(lambda ledger: ledger.simulate(*transaction))
+    print_simulation(simulation, read_warnings(transaction), as_json=as_json)
+
+
 def submit_with_receipt(
     lines: Iterable[bytes], out: Path, connection: Connection, *, as_json: bool
 ) -> None:
@@ -158,13 +173,11 @@ def submit_with_receipt(
             error says which.
         click.FileError: The file cannot be written. That is checked before submitting.
     """
-    transactions = [transaction for _, transaction in _transactions(lines)]
-    if len(transactions) != 1:
-        raise click.UsageError(f"--receipt is for one transaction, not {len(transactions)}")
+    content = _only_transaction(lines, "--receipt")
     _check_writable(out)
 
     async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
-        transaction = ledger.sign(*transactions[0])
+        transaction = ledger.sign(*content)
         receipt = await ledger.send(transaction)
         try:
             # This sends the same bytes again, so from here on only the proof can fail.
@@ -179,7 +192,7 @@ def submit_with_receipt(
         save_proof(proof, out)
     except click.FileError as error:
         raise click.FileError(str(out), _with_effect_note(error.message, receipt)) from error
-    warnings = read_warnings(transactions[0])
+    warnings = read_warnings(content)
     if as_json:
         status = {"transaction_id": receipt.transaction_id, "stage": Stage.CERTIFIED}
         print_json(

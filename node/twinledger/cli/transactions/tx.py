@@ -7,12 +7,18 @@ import click
 
 from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_fields, print_json
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.shell.rendering import outcome_text
-from twinledger.cli.transactions.submitting import Report, submit_lines, submit_with_receipt
+from twinledger.cli.transactions.submitting import (
+    Report,
+    simulate_line,
+    submit_lines,
+    submit_with_receipt,
+)
 from twinledger.client import Wait, proofs
 from twinledger.client.ledger import WINDOW
 
@@ -58,6 +64,7 @@ One transaction a line: an operation, or a list of operations that succeed or fa
     help="For a single transaction: wait until it can be proven, and write the proof to this file.",
 )
 @click.option("--in-order", is_flag=True, help="Send each line only when the previous one is done.")
+@dry_run_option
 @json_option
 @connection_options
 @click.pass_context
@@ -67,6 +74,7 @@ def submit(
     wait: str,
     receipt: Path | None,
     in_order: bool,
+    dry_run: bool,
     as_json: bool,
     connection: Connection,
 ) -> None:
@@ -75,8 +83,13 @@ def submit(
     docs/cli.md describes the lines; - reads them from standard input. Many are sent at once, so use
     --in-order if a line depends on an earlier one. With --json each outcome is printed as one line
     when it arrives, and its `line` says which input it belongs to. Exits 1 if any transaction had
-    no effect or its outcome is not known.
+    no effect or its outcome is not known. --dry-run takes a single transaction.
     """
+    if dry_run:
+        if receipt is not None:
+            raise click.UsageError("a dry run has no proof: leave out --receipt")
+        simulate_line(file, connection, as_json=as_json)
+        return
     if receipt is not None:
         submit_with_receipt(file, receipt, connection, as_json=as_json)
         return

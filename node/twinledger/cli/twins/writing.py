@@ -1,7 +1,7 @@
 """The `twinledger twin` commands that change twins. Each submits one operation."""
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -9,11 +9,12 @@ import click
 
 from twinledger.cli.shell.arguments import amounts, assignments, time_of
 from twinledger.cli.shell.connection import Connection, authors_of, connection_options
+from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
 from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
 from twinledger.cli.shell.rendering import read_warnings
-from twinledger.client import Ledger, Operation, Subject, TransactionReceipt, operations
+from twinledger.client import Ledger, Operation, Simulation, Subject, TransactionReceipt, operations
 from twinledger.ledger.names import member_of
 
 _TWIN = click.argument("twin_id", metavar="ID")
@@ -35,33 +36,49 @@ _OBSERVED = click.option(
 def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
     """Turns a function that returns an operation into a command that submits it.
 
-    The command gains `--json` and the connection options, and prints the receipt. If it also has
-    the option `--also-sign`, those identities sign too.
+    The command gains `--dry-run`, `--json` and the connection options, and prints the receipt. If
+    it also has the option `--also-sign`, those identities sign too.
     """
 
+    @dry_run_option
     @json_option
     @connection_options
     @functools.wraps(build)
     def submit(
-        *, as_json: bool, connection: Connection, also: tuple[Path, ...] = (), **arguments: Any
+        *,
+        dry_run: bool,
+        as_json: bool,
+        connection: Connection,
+        also: tuple[Path, ...] = (),
+        **arguments: Any,
     ) -> None:
         operation, authors = build(**arguments), authors_of(connection, also)
         warnings = read_warnings([operation])
 
-        async def send(ledger: Ledger) -> TransactionReceipt:
+        async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
             warnings.extend(await _unknown_member_warnings(ledger, operation))
+            if dry_run:
+                return await ledger.simulate(operation, co_authors=[a.name for a in authors[1:]])
             return await ledger.submit(operation, authors=authors)
 
-        receipt = connection.run(send)
-        if as_json:
-            print_json(receipt.to_json() | warnings_json(warnings))
-            return
-        for event in receipt.events:
-            click.echo(f"{event.kind} {event.subject}, version {event.version}")
-        click.echo(f"in block {receipt.height}, transaction {receipt.transaction_id.hex()}")
-        print_warnings(warnings)
+        print_result(connection.run(send), warnings, as_json=as_json)
 
     return submit
+
+
+def print_result(
+    result: TransactionReceipt | Simulation, warnings: Sequence[str], *, as_json: bool
+) -> None:
+    """Prints what a transaction did, or what it would do."""
+    if isinstance(result, Simulation):
+        print_simulation(result, warnings, as_json=as_json)
+    elif as_json:
+        print_json(result.to_json() | warnings_json(warnings))
+    else:
+        for event in result.events:
+            click.echo(f"{event.kind} {event.subject}, version {event.version}")
+        click.echo(f"in block {result.height}, transaction {result.transaction_id.hex()}")
+        print_warnings(warnings)
 
 
 async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list[str]:

@@ -25,6 +25,7 @@ from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
+from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.sending.pipeline import Source
 from twinledger.client.sending.transactions import SignedTransaction
@@ -697,6 +698,22 @@ class SyncLedger:
         See `Ledger.post`.
         """
         return self._thread.run(self._async.post(transaction, timeout_seconds=timeout_seconds))
+
+    def simulate(
+        self,
+        *operations: Operation,
+        co_authors: Sequence[str] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> Simulation:
+        """Returns what `submit` would do now, and changes nothing. The answer is not proven.
+
+        See `Ledger.simulate`.
+        """
+        return self._thread.run(
+            self._async.simulate(
+                *operations, co_authors=co_authors, timeout_seconds=timeout_seconds
+            )
+        )
 
     def prove(
         self,

@@ -14,7 +14,8 @@ from twinledger.client.records.receipts import (
     TransactionStatus,
     Wait,
 )
-from twinledger.client.sending.transactions import SignedTransaction, sign_transaction
+from twinledger.client.records.simulations import Simulation
+from twinledger.client.sending.transactions import SignedTransaction, check_size, sign_transaction
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -83,7 +84,7 @@ class Sender:
             OutcomeUnknown: no node reports its status, and some node may have it.
             LedgerError: every node that it was sent to refused it.
         """
-        transaction.check_size()
+        check_size(len(transaction.raw))
         request = ledger_service_pb2.SubmitRequest(
             transaction=transaction.raw, wait_for=wait.to_message()
         )
@@ -124,6 +125,31 @@ class Sender:
         """Signs and submits a single operation, and returns its receipt. Raises like `submit`."""
         transaction = self.sign([operation], authors)
         return receipt_of(await self.submit(transaction, timeout_seconds=timeout_seconds))
+
+    async def simulate(
+        self,
+        operations: Sequence[Operation],
+        timeout_seconds: float | None,
+        co_authors: Sequence[str] = (),
+    ) -> Simulation:
+        """Asks a node what a transaction would do. Nothing is signed, so no node can commit it.
+
+        Raises:
+            Rejected: it would have no effect.
+            LedgerError: it would be refused, or this identity may not simulate it.
+        """
+        request = ledger_service_pb2.SimulateRequest(
+            operations=[each.SerializeToString() for each in operations], co_authors=co_authors
+        )
+        check_size(request.ByteSize())
+
+        async def attempt(node: RemoteNode, seconds: float) -> Simulation:
+            return Simulation.from_message(await node.ledger.Simulate(request, timeout=seconds))
+
+        simulation = await self._session.read(attempt, timeout_seconds)
+        if not simulation.receipt.committed:
+            raise _rejected(simulation.receipt)
+        return simulation
 
 
 def status_of(

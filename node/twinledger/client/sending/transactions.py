@@ -99,16 +99,6 @@ class SignedTransaction:
     expires_at_us: Microseconds
     deliveries: Deliveries = field(default_factory=_from_elsewhere, compare=False, repr=False)
 
-    def check_size(self) -> None:
-        """Refuses a size that no node accepts; gRPC's own refusal would not say what was read.
-
-        Raises:
-            LedgerError: TOO_LARGE.
-        """
-        if len(self.raw) > TRANSACTION_BYTES_MAX:
-            detail = f"{len(self.raw)} of {TRANSACTION_BYTES_MAX} bytes, the protocol's hard limit"
-            raise LedgerError(Code.TOO_LARGE, detail)
-
     @contextmanager
     def delivery(self, address: str) -> Iterator[None]:
         """Wraps the call that sends it to the node at `address`, and counts the delivery.
@@ -157,6 +147,17 @@ class OutcomeUnknown(LedgerError):  # noqa: N818 - it is a state of the transact
     def next_step(self) -> str:
         """The advice, with the transaction's id in its command."""
         return fill_in(super().next_step, transaction_id=self.transaction_id.hex())
+
+
+def check_size(size: int) -> None:
+    """Refuses a transaction size that no node accepts; gRPC's refusal would not say what was read.
+
+    Raises:
+        LedgerError: TOO_LARGE.
+    """
+    if size > TRANSACTION_BYTES_MAX:
+        detail = f"{size} of {TRANSACTION_BYTES_MAX} bytes, the protocol's hard limit"
+        raise LedgerError(Code.TOO_LARGE, detail)
 
 
 def sign_transaction(

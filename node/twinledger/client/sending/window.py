@@ -11,7 +11,11 @@ from typing import Final
 
 from twinledger.client.connection.failures import NoEffect
 from twinledger.client.records.receipts import TransactionReceipt, TransactionStatus
-from twinledger.client.sending.transactions import TRANSACTION_BYTES_MAX, SignedTransaction
+from twinledger.client.sending.transactions import (
+    TRANSACTION_BYTES_MAX,
+    SignedTransaction,
+    check_size,
+)
 from twinledger.ledger.errors import Code, LedgerError
 
 MESSAGE_TRANSACTIONS_MAX: Final = 256
@@ -114,7 +118,7 @@ class Window:
             self._unsettled[item.position] = item
             self._added += 1
             try:
-                transaction.check_size()
+                check_size(len(transaction.raw))
                 self._queue.append(item)
             except LedgerError as error:
                 self.settle(item, None, error)

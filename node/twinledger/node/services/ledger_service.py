@@ -22,6 +22,8 @@ from twinledger.node.ordering.turns import Account, in_pieces
 from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, error_message, status_message
+from twinledger.node.services.simulating import simulate
+from twinledger.node.services.visibility import Visibility
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import READ_ALL
@@ -126,6 +128,12 @@ class LedgerService:
         await outcomes.submit(self.submission, taken, first, request.wait_for)
         if refused:
             outcomes.refuse(first + passed, len(refused), caller.refusal())
+
+    @rpc(Audience.PER_CALLER, TRANSACTIONS)
+    def simulate(self, request: pb.SimulateRequest, caller: Caller) -> pb.SimulateResponse:
+        """Returns what a transaction would do. It is a read, with the turns and limits of one."""
+        with self.chain.snapshot() as state:
+            return simulate(request, Visibility.of(caller, state), self.chain_id)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def get_transaction(

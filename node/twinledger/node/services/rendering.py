@@ -56,7 +56,7 @@ def status_message(
             status.stage = ledger_service_pb2.STAGE_EXPIRED
         case Settled():
             status.stage = _settled_stage(submitted, certified_height)
-            status.receipt.CopyFrom(_receipt_message(submitted, reader))
+            status.receipt.CopyFrom(receipt_message(submitted, reader))
     return status
 
 
@@ -68,7 +68,8 @@ def _settled_stage(settled: Settled, certified_height: int) -> ledger_service_pb
     return ledger_service_pb2.STAGE_COMMITTED
 
 
-def _receipt_message(settled: Settled, reader: IdentityRecord) -> block_pb2.Receipt:
+def receipt_message(settled: Settled, reader: IdentityRecord) -> block_pb2.Receipt:
+    """Renders a receipt, with the detail of a refusal if the reader may see it."""
     receipt, refusal = settled.receipt, settled.refusal
     return block_pb2.Receipt(
         transaction_id=receipt.transaction_id,

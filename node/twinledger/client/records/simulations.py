@@ -1,0 +1,38 @@
+"""What a transaction would do, as `simulate` returns it."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from twinledger.client.records.differences import Difference, differences
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import Twin
+from twinledger.v1 import ledger_service_pb2
+
+
+@dataclass(frozen=True, slots=True)
+class Simulation:
+    """What a transaction would do as the only one of the next block. It is one node's word.
+
+    Attributes:
+        receipt: The receipt that it would get. Its id is made up, like the origins of new values.
+        twins: The twins that it would create or update, as they would be afterwards, by id.
+        differences: For each of those twins, how it would differ from now.
+    """
+
+    receipt: TransactionReceipt
+    twins: Mapping[str, Twin]
+    differences: Mapping[str, tuple[Difference, ...]]
+
+    @classmethod
+    def from_message(cls, message: ledger_service_pb2.SimulateResponse) -> "Simulation":
+        """Converts the protobuf message."""
+        receipt = TransactionReceipt.from_message(message.receipt)
+        before, after = (
+            {each.twin_id: Twin.from_message(each, height) for each in twins}
+            for twins, height in (
+                (message.before, receipt.height - 1),
+                (message.after, receipt.height),
+            )
+        )
+        changed = {key: differences(before.get(key), twin) for key, twin in after.items()}
+        return cls(receipt, after, changed)

@@ -1,0 +1,174 @@
+"""Simulate: executes one unsigned transaction on an overlay, which is then dropped.
+
+A simulation is free and leaves no trace, so even a bare "it would be refused" can disclose a
+value: whether an increment overflows, for example. Filtering the answer is therefore not enough.
+The input is filtered instead: execution sees only what the caller may read (`_ReadableState`), and
+everything that follows from that may be returned. Decision 0040 has the alternatives.
+"""
+
+import logging
+import os
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.execution.checks import check_signers
+from twinledger.execution.faults import OwnState
+from twinledger.execution.judge import BlockJudge
+from twinledger.execution.overlay import Overlay
+from twinledger.execution.prepare import Prepared, read_transaction
+from twinledger.execution.step import limits_of
+from twinledger.execution.transaction import check_key_proofs
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.keys import SIGNATURE_SIZE
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.state import SortedState
+from twinledger.ledger.transaction import SALT_SIZE, Author, TransactionId, assemble, build_body
+from twinledger.ledger.wire import read_message
+from twinledger.node.ordering.submission import Settled
+from twinledger.node.services.rendering import receipt_message, twin_message
+from twinledger.node.services.visibility import Visibility
+from twinledger.storage.chain.records import after_prefix
+from twinledger.twins.reading import find_twin, properties, relationships
+from twinledger.twins.state_kinds import TABLE, Readers, kind_of
+from twinledger.v1 import ledger_service_pb2 as pb
+from twinledger.v1 import operation_pb2, twin_service_pb2
+
+logger = logging.getLogger(__name__)
+
+
+def simulate(
+    request: pb.SimulateRequest, visibility: Visibility, chain_id: bytes
+) -> pb.SimulateResponse:
+    """Executes the operations as the only transaction of the next block, and stores nothing.
+
+    Raises:
+        LedgerError: ACCESS_DENIED if the outcome would depend on something that the caller may not
+            read; any refusal that a node gives such a transaction before it is in a block.
+    """
+    state, limits = _ReadableState(visibility), limits_of(visibility.state)
+    height, time_us = (visibility.state.applied_height or 0) + 1, visibility.time_us
+    judge = BlockJudge(OwnState(state), height, time_us, chain_id, limits)
+    judge.execute(_prepared(request, visibility, chain_id, limits))
+    for fault in judge.faults:
+        logger.error("unexpected error in a simulation, please report it", exc_info=fault.error)
+    receipt, refusal = Receipt.decode(judge.receipts[0]), next(iter(judge.refusals), None)
+    settled = Settled(
+        receipt=receipt, refusal=refusal, height=height, index=0, block_time_us=time_us
+    )
+    twin_ids = sorted({update.twin_id for update in judge.updates})
+    return pb.SimulateResponse(
+        receipt=receipt_message(settled, visibility.reader),
+        before=_twins(state, twin_ids),
+        after=_twins(_StateAfter(state, judge.draft), twin_ids),
+    )
+
+
+def _prepared(
+    request: pb.SimulateRequest, visibility: Visibility, chain_id: bytes, limits: Limits
+) -> Prepared:
+    """Returns the transaction that the authors would sign, or raises the refusal of it."""
+    size = sum(map(len, request.operations))
+    if size > limits.max_transaction_bytes:  # before anything is parsed
+        raise LedgerError(Code.TOO_LARGE, f"{size} of {limits.max_transaction_bytes} bytes")
+    authors = [
+        Author(record.identity, record.public_key, record.suite)
+        for record in (visibility.reader, *_co_authors(request.co_authors, visibility))
+    ]
+    operations = [read_message(operation_pb2.Operation, raw) for raw in request.operations]
+    body = build_body(chain_id, authors, operations, visibility.time_us, os.urandom(SALT_SIZE))
+    raw = assemble(body, [bytes(SIGNATURE_SIZE)] * len(authors))
+    transaction = read_transaction(raw, limits)
+    check_signers(transaction, visibility.state, visibility.time_us)
+    check_key_proofs(transaction)
+    return Prepared(raw, transaction, None, limits)
+
+
+def _co_authors(identities: Sequence[str], visibility: Visibility) -> Iterator[IdentityRecord]:
+    """Yields their records. What others may do is in policies, which not every caller may read."""
+    for identity in identities:
+        if not visibility.whole:
+            detail = "only admins and auditors may simulate the signatures of others"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
+        record = find_identity(visibility.state, names.identity(identity))
+        if record is None:
+            raise LedgerError(Code.UNKNOWN_SIGNER, identity)
+        yield record
+
+
+@dataclass(slots=True)
+class _ReadableState:
+    """The state, as far as a caller may read it. The rules are those before the simulation.
+
+    A hidden twin is absent, as in every read. Of a twin that the caller may read only in part,
+    nothing but the twin's own record can be read: that is enough for a relationship to it.
+    """
+
+    visibility: Visibility
+    _readable: dict[tuple[Readers, TwinId], bool] = field(default_factory=dict)
+
+    def get(self, key: bytes) -> bytes | None:
+        return self.visibility.state.get(key) if self._shows(key) else None
+
+    def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+        return self.visibility.state.scan(prefix) if self._shows(prefix) else iter(())
+
+    def tally(self, key: bytes) -> int:
+        # A tally under another prefix, such as `incoming/`, counts the records of many twins.
+        of_one_kind = key[: key.find(b"/") + 1] in TABLE.by_prefix
+        readable = self.visibility.whole or (of_one_kind and self._shows(key))
+        return self.visibility.state.tally(key) if readable else 0
+
+    def seen(self, transaction_id: TransactionId) -> bool:
+        return self.visibility.state.seen(transaction_id)
+
+    def _shows(self, key: bytes) -> bool:
+        """Returns False for a key of a hidden twin; raises ACCESS_DENIED for other unread keys."""
+        if self.visibility.whole:
+            return True
+        kind = kind_of(key, Code.INTERNAL)
+        if kind.readers is Readers.EVERYONE:
+            return True
+        if kind.readers is Readers.NOBODY_ELSE:
+            raise LedgerError(Code.ACCESS_DENIED, "only admins and auditors may simulate this")
+        twin_id = TwinId(key[len(kind.prefix) :].partition(b"/")[0].decode())
+        if (kind.readers, twin_id) not in self._readable:
+            self._readable[kind.readers, twin_id] = self._shows_twin(kind.readers, twin_id)
+        return self._readable[kind.readers, twin_id]
+
+    def _shows_twin(self, readers: Readers, twin_id: TwinId) -> bool:
+        if not self.visibility.knows(twin_id):
+            return False
+        if readers is not Readers.TWIN_READERS and not self.visibility.reads_all_of(twin_id):
+            detail = f"to simulate a change of {twin_id}, one must be allowed to read all of it"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
+        return True
+
+
+class _StateAfter:
+    """A state with the changes of an overlay, for reading twins."""
+
+    def __init__(self, before: SortedState, draft: Overlay) -> None:
+        self._before, self._draft = before, draft
+        self._changed = sorted(draft.changes)
+
+    def get(self, key: bytes) -> bytes | None:
+        return self._draft.get(key)
+
+    def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+        records: dict[bytes, bytes | None] = dict(self._before.scan(prefix))
+        first, end = (bisect_left(self._changed, key) for key in (prefix, after_prefix(prefix)))
+        records |= {key: self._draft.get(key) for key in self._changed[first:end]}
+        return ((key, raw) for key, raw in sorted(records.items()) if raw is not None)
+
+
+def _twins(state: SortedState, twin_ids: Sequence[TwinId]) -> list[twin_service_pb2.Twin]:
+    return [
+        twin_message(twin, properties(state, twin_id), relationships(state, twin_id))
+        for twin_id in twin_ids
+        if (twin := find_twin(state, twin_id))
+    ]
