@@ -35,7 +35,5 @@ def print_simulation(simulation: Simulation, warnings: Sequence[str], *, as_json
             click.echo(f"\n{printable(twin_id)}")
             print_differences(differences, full=False)
     height = simulation.receipt.height - 1
-    click.echo(
-        f"\nNothing was changed. This is one node's answer after block {height}, not proven."
-    )
+    click.echo(f"\nNothing was changed. This is one node's unproven answer at block {height}.")
     print_warnings(warnings)

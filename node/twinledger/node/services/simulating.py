@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.consortium.storing import DEAD_MEMBERS
 from twinledger.execution.checks import check_signers
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
@@ -133,6 +134,8 @@ class _ReadableState:
         kind = kind_of(key, Code.INTERNAL)
         if kind.readers is Readers.EVERYONE:
             return True
+        if key == DEAD_MEMBERS + self.visibility.reader.member.encode():
+            return True  # read with the author's record; the caller knows that it is a member
         if kind.readers is Readers.NOBODY_ELSE:
             raise LedgerError(Code.ACCESS_DENIED, "only admins and auditors may simulate this")
         twin_id = TwinId(key[len(kind.prefix) :].partition(b"/")[0].decode())

@@ -1,0 +1,198 @@
+"""Simulations and migrations on a real node, through the SDK and the command line."""
+
+import json
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from tests.integration.single_node import SingleNode
+from tests.unit.ledger.refusals import refused
+from twinledger.cli.commands import root
+from twinledger.client import (
+    Code,
+    Effect,
+    Identity,
+    LedgerError,
+    Operation,
+    Permission,
+    Profile,
+    Rejected,
+    Role,
+    SyncLedger,
+    Value,
+    connect_sync,
+)
+from twinledger.client import operations as op
+from twinledger.ledger.limits import Limits
+
+OPERATOR = "utility/operator"
+LIMITS = Limits(max_operations=2000, max_relationships=3)
+
+
+@dataclass(frozen=True)
+class World:
+    """One node, with its admin, an operator, and the admin's profile for the command line."""
+
+    admin: SyncLedger
+    operator: SyncLedger
+    profile: Path
+
+    def run(self, *arguments: str, text: str | None = None) -> Result:
+        words = [*arguments, "--profile", str(self.profile)]
+        return CliRunner().invoke(root, words, input=text, catch_exceptions=False)
+
+
+@pytest.fixture(scope="module")
+def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
+    folder = tmp_path_factory.mktemp("what-if")
+    with SingleNode(folder, limits=LIMITS) as node, ExitStack() as clients:
+        profile = Profile.of_genesis(node.genesis)
+        identities = Identity(node.admin.identity, node.key), Identity.generate(OPERATOR)
+        identities[0].save(folder / "admin.key")
+        (folder / "profile.toml").write_text('key = "admin.key"\n' + profile.to_toml())
+        admin = clients.enter_context(connect_sync(profile=profile, identity=identities[0]))
+        admin.identities.admit(OPERATOR, identities[1].public_key, Role.OPERATOR)
+        operator = clients.enter_context(connect_sync(profile=profile, identity=identities[1]))
+        yield World(admin, operator, folder / "profile.toml")
+
+
+def hide(twin_id: str, path: str = "") -> Operation:
+    """Takes the operator's right to read, and leaves its right to write."""
+    rule = op.rule(f"identity:{OPERATOR}", [Permission.READ], path=path, effect=Effect.REVOKE)
+    return op.put_rule(twin_id, rule)
+
+
+def error_of(ledger: SyncLedger, *operations: Operation) -> str:
+    with pytest.raises(LedgerError) as raised:
+        ledger.simulate(*operations)
+    return raised.value.summary
+
+
+def test_a_simulation_foretells_the_transaction_and_changes_nothing(world: World) -> None:
+    ledger = world.operator
+    ledger.twins.create("pump-1", set={"flow": 1.5, "starts": 1, "note": "new"})
+    operations = (
+        op.create_twin("tank-1", set={"level": 2}),
+        op.update_twin("pump-1", set={"flow": 2}, increment={"starts": 1}, delete=["note"]),
+        op.relate("pump-1", "feeds", "tank-1"),
+    )
+    before = ledger.twins.get("pump-1")
+    simulation = ledger.simulate(*operations)
+    assert ledger.linearize() == before.height == simulation.receipt.height - 1
+    assert ledger.twins.get("pump-1") == before
+    assert [(each.key, each.before, each.after) for each in simulation.differences["pump-1"]] == [
+        ("relationship/feeds/tank-1", None, True),
+        ("reported/flow", 1.5, 2.0),
+        ("reported/note", "new", None),
+        ("reported/starts", 1, 2),
+    ]
+    assert ledger.submit(*operations).events == simulation.receipt.events
+    for twin_id, foretold in simulation.twins.items():
+        twin = ledger.twins.get(twin_id)
+        assert (twin.version, repr(twin.reported)) == (foretold.version, repr(foretold.reported))
+
+
+def test_a_simulation_is_rejected_in_the_words_of_the_transaction(world: World) -> None:
+    operations = (op.create_twin("pump-2"), op.update_twin("pump-2", delete=["flow"]))
+    with pytest.raises(Rejected) as real:
+        world.operator.submit(*operations)
+    assert error_of(world.operator, *operations) == real.value.summary
+
+
+def test_a_simulation_has_the_limits_of_a_transaction(world: World) -> None:
+    with refused(Code.NO_OPERATIONS):
+        world.admin.simulate()
+    with refused(Code.TOO_LARGE, "of 262144 bytes"):
+        world.admin.simulate(op.create_twin("big", set={"text": "x" * 300_000}))
+    with refused(Code.TOO_LARGE, "hard limit"):
+        world.admin.simulate(op.create_twin("big", set={"text": "x" * 2_000_000}))
+    with refused(Code.TOO_LARGE, "work of"):
+        world.admin.simulate(*[hide("pump")] * 2000)
+    many = [op.create_twin(f"many-{number}", set={"a": 1, "b": 2}) for number in range(1000)]
+    assert len(world.admin.simulate(*many).twins) == 1000
+
+
+def test_an_increment_reveals_nothing_about_a_value_that_may_only_be_written(world: World) -> None:
+    values: dict[str, Value] = {"small": 1, "large": 2**63 - 1, "text": "a", "absent": None}
+    errors = set[str]()
+    for name, price in values.items():
+        properties = {} if price is None else {"price": price}
+        world.admin.submit(op.create_twin(name, set=properties), hide(name, "reported/price"))
+        error = error_of(world.operator, op.update_twin(name, increment={"price": 1}))
+        errors.add(error.replace(name, "ID"))
+    (error,) = errors
+    assert "must be allowed to read all of it" in error
+
+
+def test_a_simulated_rule_does_not_open_what_the_caller_may_not_read_now(world: World) -> None:
+    keeps = op.rule(f"identity:{OPERATOR}", [Permission.ADMINISTER])
+    world.admin.submit(
+        op.create_twin("safe", set={"code": 7}),
+        op.put_rule("safe", keeps),
+        hide("safe", "reported/code"),
+    )
+    opens = op.delete_rule(
+        "safe", f"identity:{OPERATOR}", path="reported/code", effect=Effect.REVOKE
+    )
+    assert "must be allowed to read all of it" in error_of(world.operator, opens)
+
+
+def test_a_hidden_twin_is_simulated_like_one_that_does_not_exist(world: World) -> None:
+    world.admin.submit(op.create_twin("vault", set={"gold/bars": 7}), hide("vault"))
+    world.operator.twins.create("door")
+    for name in ("vault", "never"):
+        for operation in (op.update_twin(name, set={"a": 1}), op.relate("door", "opens", name)):
+            error = error_of(world.operator, operation)
+            assert error == f"TWIN_NOT_FOUND: There is no such twin: {name}."
+        simulation = world.operator.simulate(op.create_twin(name, set={"gold": 1}))
+        assert simulation.twins[name].reported == {"gold": 1}
+        assert {each.kind for each in simulation.differences[name]} == {"added"}
+
+
+def test_relationships_from_hidden_twins_cannot_be_counted(world: World) -> None:
+    spies = [op.relate("spy", f"watches{number}", "square") for number in range(3)]
+    twins = map(op.create_twin, ("square", "spy", "tourist"))
+    world.admin.submit(*twins, *spies, hide("spy"), hide("square", "reported/a"))
+    visit = op.relate("tourist", "visits", "square")
+    assert error_of(world.admin, visit).startswith("TOO_MANY_RELATIONSHIPS")
+    assert list(world.operator.simulate(visit).twins) == ["tourist"]
+
+
+def test_only_those_who_read_everything_may_name_co_authors(world: World) -> None:
+    parties = ["identity:utility/admin", f"identity:{OPERATOR}"]
+    world.admin.twins.create("valve")
+    world.admin.access.sign_off("valve", 2, parties, [Permission.WRITE])
+    change = op.update_twin("valve", set={"open": True})
+    assert error_of(world.admin, change).startswith("SIGN_OFF_MISSING")
+    (written,) = world.admin.simulate(change, co_authors=[OPERATOR]).twins["valve"].properties
+    assert written.origin.authors == ("utility/admin", OPERATOR)
+    with refused(Code.ACCESS_DENIED, "only admins and auditors"):
+        world.operator.simulate(change, co_authors=["utility/admin"])
+    with refused(Code.UNKNOWN_SIGNER, "utility/nobody"):
+        world.admin.simulate(change, co_authors=["utility/nobody"])
+
+
+def test_a_simulated_revocation_revokes_nobody(world: World) -> None:
+    (event,) = world.admin.simulate(op.revoke_identity(OPERATOR)).receipt.events
+    assert event.subject == OPERATOR
+    assert world.operator.twins.create("still-here").committed
+
+
+def test_a_dry_run_prints_the_differences_and_says_that_they_are_not_proven(world: World) -> None:
+    world.admin.twins.create("fan", set={"speed": 1})
+    line = json.dumps({"operation": "update", "twin": "fan", "set": {"speed": 2}})
+    by_command = world.run("twin", "set", "fan", "speed=2", "--dry-run")
+    by_file = world.run("tx", "submit", "-", "--dry-run", text=line)
+    assert by_command.output == by_file.output
+    assert "reported/speed  changed  1       2" in by_command.output
+    assert "unproven" in by_command.output
+    printed = json.loads(world.run("tx", "submit", "-", "--dry-run", "--json", text=line).stdout)
+    assert printed["twins"]["fan"]["reported"] == {"speed": 2}
+    assert printed["differences"]["fan"][0]["before"] == 1
+    assert world.run("tx", "submit", "-", "--dry-run", text=f"{line}\n{line}").exit_code == 2
+    assert world.run("twin", "set", "fan", "--delete", "a", "--dry-run").exit_code == 1
+    assert world.admin.twins.get("fan").version == 1
