@@ -74,3 +74,4 @@ from twinledger.twins.records import Action as Action
 from twinledger.twins.records import Origin as Origin
 from twinledger.twins.records import Property as Property
 from twinledger.twins.records import Relationship as Relationship
+from twinledger.twins.records import Series as Series

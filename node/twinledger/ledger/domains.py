@@ -32,6 +32,7 @@ GROUND: Final = b"twinledger/v1/ground\0"
 PLAN: Final = b"twinledger/v1/plan\0"
 READ_TOKEN: Final = b"twinledger/v1/read-token\0"
 HISTORY: Final = b"twinledger/v1/history\0"
+SAMPLE: Final = b"twinledger/v1/sample\0"
 SNAPSHOT: Final = b"twinledger/v1/snapshot\0"
 SNAPSHOT_CHUNK: Final = b"twinledger/v1/snapshot-chunk\0"
 

@@ -20,6 +20,11 @@ def as_double(value: CanonicalValue) -> float | None:
     return None
 
 
+def double_if_equal(number: int) -> float:
+    """Returns an int as it is stored over a double: as the double that equals it, if one does."""
+    return double if (double := float(number)) == number else number
+
+
 def add(current: float, amount: float) -> int | float | None:
     """Returns the sum of two numbers, or None if it does not fit.
 

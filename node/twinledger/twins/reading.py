@@ -8,7 +8,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.state import SortedState, StateView
 from twinledger.twins import state_keys
-from twinledger.twins.records import Property, Relationship, TwinRecord
+from twinledger.twins.records import Property, Relationship, Series, TwinRecord
 
 
 def find_twin(state: StateView, twin_id: TwinId) -> TwinRecord | None:
@@ -71,3 +71,11 @@ def relationships(state: SortedState, twin_id: TwinId) -> tuple[Relationship, ..
 def _read_relationship(suffix: str, raw: bytes) -> Relationship:
     name, _, target_id = suffix.partition("/")
     return Relationship.decode(RelationshipName(name), TwinId(target_id), raw)
+
+
+def series(state: SortedState, twin_id: TwinId) -> tuple[Series, ...]:
+    """Returns a twin's series in byte order of their names."""
+    prefix = state_keys.series_key(twin_id, "")
+    return tuple(
+        [Series.decode(key[len(prefix) :].decode(), raw) for key, raw in state.scan(prefix)]
+    )

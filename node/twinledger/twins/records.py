@@ -1,13 +1,15 @@
-"""A twin's records in the agreed state: the twin, its properties and relationships, and origins.
+"""A twin's records in the agreed state: its own, its properties, relationships and series.
 
-The record of a property or relationship includes the salt of its leaf in the twin's tree. The leaf
+Each record but the twin's own includes the salt of its leaf in the twin's tree. The leaf
 hashes the record without that field.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -46,6 +48,9 @@ _ORIGIN = MapForm(
 )
 PROPERTY_FORM = MapForm(origin=dict, salt=bytes, value=object)
 RELATIONSHIP_FORM = MapForm(origin=dict, salt=bytes)
+SERIES_FORM = MapForm(
+    count=int, earliest_us=int, latest_us=int, origin=dict, salt=bytes, value=object
+)
 _NUMBER_SIZE = 9
 """The size of an encoded int or double."""
 
@@ -225,6 +230,78 @@ class Relationship:
     def decode(cls, name: RelationshipName, target_id: TwinId, raw: bytes) -> Relationship:
         """Reads the record in the state, or raises DATA_DAMAGED."""
         return cls(name, target_id, relationship_origin(raw))
+
+
+@dataclass(frozen=True, slots=True)
+class Series:
+    """One series of samples.
+
+    Attributes:
+        name: Its name, such as ``temperature`` or ``motor/speed``.
+        count: The number of its samples.
+        earliest_us: The least time of a sample.
+        latest_us: The greatest time of a sample.
+        value: The value at that time; of several, the one that was recorded last.
+        origin: The last write to the series, which may have added only older samples.
+    """
+
+    name: str
+    count: int
+    earliest_us: int
+    latest_us: int
+    value: CanonicalValue
+    origin: Origin
+
+    def to_json(self) -> object:
+        """Returns its JSON form, in which the value keeps its type."""
+        return record_to_json(self, value=value_to_json(self.value))
+
+    @classmethod
+    def decode(cls, name: str, raw: bytes) -> Series:
+        """Reads the record in the state, or raises DATA_DAMAGED."""
+        count, earliest_us, latest_us, origin, _, value = split_leaf(SERIES_FORM, raw)
+        return cls(name, count, earliest_us, latest_us, value, Origin.read(origin))
+
+
+class SeriesSpan(NamedTuple):
+    """The part of a series' record that a write carries over. The last value stays encoded."""
+
+    samples: int
+    earliest_us: int
+    latest_us: int
+    value: bytes
+
+    @property
+    def ends_in_double(self) -> bool:
+        """Whether the last value is a double."""
+        return len(self.value) == _NUMBER_SIZE and type(decode_leaf(self.value)) is float
+
+    @classmethod
+    def after(
+        cls, span: SeriesSpan | None, times_us: Sequence[int], last: CanonicalValue
+    ) -> SeriesSpan:
+        """Returns a series after a batch with these times and this last value."""
+        if span is None:
+            return cls(len(times_us), times_us[0], times_us[-1], encode(last))
+        return cls(
+            span.samples + len(times_us),
+            min(span.earliest_us, times_us[0]),
+            max(span.latest_us, times_us[-1]),
+            encode(last) if times_us[-1] >= span.latest_us else span.value,
+        )
+
+    def encode(self, origin: bytes, salt: bytes) -> bytes:
+        """Returns the series' record. `origin` is encoded."""
+        return SERIES_FORM.join(*map(encode, self[:3]), origin, encode(salt), self.value)
+
+    @classmethod
+    def decode(cls, raw: bytes) -> SeriesSpan:
+        """Reads the record in the state, or raises DATA_DAMAGED."""
+        value = last_of_leaf(SERIES_FORM, raw)
+        samples, earliest_us, latest_us, *_ = split_leaf(
+            SERIES_FORM, raw[: -len(value)] + encode(None)
+        )
+        return cls(samples, earliest_us, latest_us, value)
 
 
 def encode_property(value: CanonicalValue, origin: bytes, salt: bytes) -> bytes:

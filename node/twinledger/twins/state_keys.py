@@ -11,6 +11,7 @@ from twinledger.ledger.names import RelationshipName, Section, TwinId
 TWINS = b"twin/"
 PROPERTIES = b"property/"
 RELATIONSHIPS = b"relationship/"
+TELEMETRY = b"telemetry/"
 
 
 def twin_key(twin_id: TwinId) -> bytes:
@@ -46,3 +47,13 @@ def relationship_key(twin_id: TwinId, name: RelationshipName, target_id: TwinId)
 def relationship_leaf_key(name: RelationshipName, target_id: TwinId) -> bytes:
     """Returns the key of a relationship in its twin's tree."""
     return f"relationship/{name}/{target_id}".encode()
+
+
+def series_key(twin_id: TwinId, series: str) -> bytes:
+    """Returns the state key of a series."""
+    return f"telemetry/{twin_id}/{series}".encode()
+
+
+def series_leaf_key(series: str) -> str:
+    """Returns the key of a series in its twin's tree, which is also its path in access rules."""
+    return f"telemetry/{series}"

@@ -51,15 +51,16 @@ from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
 from twinledger.ledger.untrusted import quoted
 from twinledger.twins import tallies
 from twinledger.twins.policy import POLICIES, Policy
-from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, TwinRecord
-from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TWINS
+from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, SERIES_FORM, TwinRecord
+from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS, series_leaf_key
+from twinledger.twins.totals import TOTALS, PeriodRecord, TotalsKey
 from twinledger.twins.tree import TwinLeaf
 
 
 class Readers(Enum):
     """The identities that may read a kind's records, besides admins and auditors, who read all.
 
-    The last three need a twin: its id follows the kind's prefix.
+    The last three need a twin: see `StateLeafKind.part`.
     """
 
     NOBODY_ELSE = auto()
@@ -69,7 +70,7 @@ class Readers(Enum):
     TWIN_ADMINISTRATORS = auto()
     """Those who may administer the whole twin."""
     PATH_READERS = auto()
-    """Those whom the twin's policy lets read the leaf's key."""
+    """Those whom the twin's policy lets read the leaf's key, or the path that `part` gives."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,9 +114,14 @@ class StateLeafKind(StateKind):
 
     Attributes:
         decode: Decodes a record, given its key without the prefix and its value.
+        part: Returns the twin and the path that a key without the prefix is about, or raises a
+            LedgerError. It is asked only if the readers depend on a twin.
+        proves_gaps: Whether its readers get proofs of absence that show another leaf's hashes.
     """
 
     decode: Callable[[str, bytes], object]
+    part: Callable[[str], tuple[TwinId, str]] = lambda twin_id: (names.twin_id(twin_id), "")
+    proves_gaps: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,6 +181,15 @@ def _check_relationship_name(text: str) -> None:
     names.twin_id(target)
 
 
+def _series_of_totals(text: str) -> tuple[TwinId, str]:
+    key = TotalsKey.parse(text)
+    return key.twin_id, series_leaf_key(key.series)
+
+
+def _count_series(state: StateDraft, key: bytes, _raw: bytes) -> None:
+    tallies.add_series(state, key)
+
+
 def _state_leaf(
     prefix: bytes, readers: Readers, decode: Callable[[bytes], object] = decode_leaf
 ) -> StateLeafKind:
@@ -204,6 +219,15 @@ RELATIONSHIP: Final = TwinLeafKind(
     check_name=_check_relationship_name,
     indexes=(INCOMING,),
     count=tallies.add_relationship,
+)
+SERIES: Final = TwinLeafKind(
+    prefix=TELEMETRY,
+    readers=Readers.PATH_READERS,
+    name="series",
+    plural="series",
+    form=SERIES_FORM,
+    check_name=lambda series: names.path(series, PATH_DEPTH_MAX),
+    count=_count_series,
 )
 
 TABLE = KindTable(
@@ -236,6 +260,14 @@ TABLE = KindTable(
     _state_leaf(POLICIES, Readers.TWIN_ADMINISTRATORS, Policy.decode),
     PROPERTY,
     RELATIONSHIP,
+    SERIES,
+    StateLeafKind(
+        prefix=TOTALS,
+        readers=Readers.PATH_READERS,
+        decode=lambda _, raw: PeriodRecord.decode(raw),
+        part=_series_of_totals,
+        proves_gaps=True,
+    ),
 )
 """Every kind of the agreed state. `docs/formats`, "State", lists the same kinds."""
 

@@ -6,6 +6,7 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``property/ID/SECTION/FOLDER``: the properties and folders directly in a folder of paths;
   a path with a count has properties below it;
 * ``relationship/ID``: the outgoing relationships of a twin;
+* ``telemetry/ID``: the series of a twin;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 
@@ -67,6 +68,11 @@ def add_relationship(state: StateDraft, key: bytes, raw: bytes) -> None:
     _, source_id, _, target_id = key.decode().split("/")
     maker = maker_of(relationship_origin(raw))
     count_relationship(state, TwinId(source_id), TwinId(target_id), maker, 1)
+
+
+def add_series(state: StateDraft, key: bytes) -> int:
+    """Counts a new series, given its state key, and returns how many its twin has."""
+    return state.count(b"/".join(key.split(b"/")[:2]), 1)
 
 
 def _folders(key: bytes) -> Iterator[bytes]:

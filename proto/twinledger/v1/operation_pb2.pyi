@@ -12,6 +12,7 @@ import google.protobuf.message
 import sys
 import twinledger.v1.access_pb2
 import twinledger.v1.governance_pb2
+import twinledger.v1.telemetry_pb2
 import twinledger.v1.value_pb2
 import typing
 
@@ -89,6 +90,7 @@ class Operation(google.protobuf.message.Message):
     RELATE_FIELD_NUMBER: builtins.int
     UNRELATE_FIELD_NUMBER: builtins.int
     RETIRE_TWIN_FIELD_NUMBER: builtins.int
+    RECORD_FIELD_NUMBER: builtins.int
     ADMIT_IDENTITY_FIELD_NUMBER: builtins.int
     REVOKE_IDENTITY_FIELD_NUMBER: builtins.int
     ROTATE_KEY_FIELD_NUMBER: builtins.int
@@ -122,6 +124,10 @@ class Operation(google.protobuf.message.Message):
     @property
     def retire_twin(self) -> global___RetireTwin:
         """Retires a twin: it stays readable for ever, but its properties can no longer change."""
+
+    @property
+    def record(self) -> twinledger.v1.telemetry_pb2.Record:
+        """Adds samples to series of a twin."""
 
     @property
     def admit_identity(self) -> global___AdmitIdentity:
@@ -187,6 +193,7 @@ class Operation(google.protobuf.message.Message):
         relate: global___Relate | None = ...,
         unrelate: global___Unrelate | None = ...,
         retire_twin: global___RetireTwin | None = ...,
+        record: twinledger.v1.telemetry_pb2.Record | None = ...,
         admit_identity: global___AdmitIdentity | None = ...,
         revoke_identity: global___RevokeIdentity | None = ...,
         rotate_key: global___RotateKey | None = ...,
@@ -202,9 +209,9 @@ class Operation(google.protobuf.message.Message):
         delete_sign_off: global___DeleteSignOff | None = ...,
         transfer_twin: global___TransferTwin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
+    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "record", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
 
 global___Operation = Operation
 

@@ -71,7 +71,7 @@ class Batch(google.protobuf.message.Message):
 
     @property
     def doubles(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.float]:
-        """The values, if they are doubles. NaN and infinities are refused."""
+        """The values, if they are doubles. From -1e280 to 1e280, so that no sum overflows."""
 
     @property
     def ints(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
@@ -79,7 +79,9 @@ class Batch(google.protobuf.message.Message):
 
     @property
     def values(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.value_pb2.Value]:
-        """The values, if they are not numbers. They are counted, but have no minimum, maximum or sum."""
+        """The values, if they are not numbers; at most 1,024 bytes each as canonical values. They are
+        counted, but have no minimum, maximum or sum.
+        """
 
     def __init__(
         self,

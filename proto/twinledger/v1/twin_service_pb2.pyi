@@ -209,6 +209,49 @@ class Relationship(google.protobuf.message.Message):
 global___Relationship = Relationship
 
 @typing.final
+class Series(google.protobuf.message.Message):
+    """One series of samples."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: builtins.int
+    COUNT_FIELD_NUMBER: builtins.int
+    EARLIEST_US_FIELD_NUMBER: builtins.int
+    LATEST_US_FIELD_NUMBER: builtins.int
+    VALUE_FIELD_NUMBER: builtins.int
+    ORIGIN_FIELD_NUMBER: builtins.int
+    name: builtins.str
+    """Its name."""
+    count: builtins.int
+    """The number of its samples."""
+    earliest_us: builtins.int
+    """The least time of a sample; microseconds since 1970."""
+    latest_us: builtins.int
+    """The greatest time of a sample; microseconds since 1970."""
+    @property
+    def value(self) -> twinledger.v1.value_pb2.Value:
+        """The value at that time."""
+
+    @property
+    def origin(self) -> global___Origin:
+        """The last write to the series."""
+
+    def __init__(
+        self,
+        *,
+        name: builtins.str = ...,
+        count: builtins.int = ...,
+        earliest_us: builtins.int = ...,
+        latest_us: builtins.int = ...,
+        value: twinledger.v1.value_pb2.Value | None = ...,
+        origin: global___Origin | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["origin", b"origin", "value", b"value"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["count", b"count", "earliest_us", b"earliest_us", "latest_us", b"latest_us", "name", b"name", "origin", b"origin", "value", b"value"]) -> None: ...
+
+global___Series = Series
+
+@typing.final
 class Twin(google.protobuf.message.Message):
     """A twin."""
 
@@ -223,6 +266,7 @@ class Twin(google.protobuf.message.Message):
     SUCCESSOR_ID_FIELD_NUMBER: builtins.int
     PROPERTIES_FIELD_NUMBER: builtins.int
     RELATIONSHIPS_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
     PARTIAL_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """Its id."""
@@ -239,7 +283,7 @@ class Twin(google.protobuf.message.Message):
     successor_id: builtins.str
     """The twin that replaced it; empty when none."""
     partial: builtins.bool
-    """True when it has properties or relationships that the caller may not read."""
+    """True when it has properties, relationships or series that the caller may not read."""
     @property
     def properties(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Property]:
         """Its properties, ordered by section and path."""
@@ -247,6 +291,10 @@ class Twin(google.protobuf.message.Message):
     @property
     def relationships(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Relationship]:
         """Its outgoing relationships, ordered by name and target."""
+
+    @property
+    def series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Series]:
+        """Its series, ordered by name."""
 
     def __init__(
         self,
@@ -260,9 +308,10 @@ class Twin(google.protobuf.message.Message):
         successor_id: builtins.str = ...,
         properties: collections.abc.Iterable[global___Property] | None = ...,
         relationships: collections.abc.Iterable[global___Relationship] | None = ...,
+        series: collections.abc.Iterable[global___Series] | None = ...,
         partial: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
 
 global___Twin = Twin
 

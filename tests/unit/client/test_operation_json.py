@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from tests.unit.execution.chain import MAKER, Chain
+from tests.unit.ledger.wire import batch, record
 from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
 from twinledger.consortium.governance.changes import (
     AdmitMember,
@@ -46,6 +47,9 @@ EVERY_KIND = [
     operations.relate("pump-7", "feeds", "tank-1", expected_version=2),
     operations.unrelate("pump-7", "feeds", "tank-1", observed_at=0),
     operations.retire_twin("pump-7", successor="pump-8", expected_version=3),
+    record(
+        "pump-7", batch("flow", [1, 2], [0.5, -0.0]), batch("n", [3], [-4]), batch("s", [5], ["on"])
+    ),
     operations.put_rule(
         "pump-7",
         operations.rule(

@@ -22,12 +22,14 @@ from tests.unit.execution.chain import (
 from tests.unit.execution.test_transaction import BAD as BAD_TRANSACTIONS
 from tests.unit.ledger.wire import (
     admit,
+    batch,
     create,
     delete,
     delete_rule,
     increment,
     put_rule,
     put_sign_off,
+    record,
     relate,
     retire,
     revoke,
@@ -104,6 +106,8 @@ OPERATIONS: dict[Code, Operation] = {
     Code.RELATIONSHIP_EXISTS: relate("pump", "feeds", "pump"),
     Code.RELATIONSHIP_NOT_FOUND: unrelate("pump", "fills", "pump"),
     Code.TOO_MANY_RELATIONSHIPS: relate("pump", "fills", "pump"),
+    Code.BAD_SAMPLE_TIME: record("pump", batch("a", [2 * START_US], [1])),
+    Code.TOO_MANY_SERIES: record("pump", batch("a", [1], [1]), batch("b", [1], [1])),
     Code.ACCESS_DENIED: retire("theirs"),
     Code.SIGN_OFF_MISSING: retire("signed"),
     Code.RULE_NOT_FOUND: delete_rule("pump", "everyone", effect=Effect.REVOKE),

@@ -26,6 +26,7 @@ from twinledger.v1.operation_pb2 import (
     Unrelate,
     UpdateTwin,
 )
+from twinledger.v1.telemetry_pb2 import Batch, Record
 
 
 def set_(
@@ -57,6 +58,17 @@ def update(
             twin_id=twin_id, changes=changes, expected_version=expected, observed_at_us=observed
         )
     )
+
+
+def batch(series: str, times_us: Sequence[int], values: Sequence[Any]) -> Batch:
+    """A batch whose column follows from its first value."""
+    column = {float: "doubles", int: "ints"}.get(type(values[0]))
+    columns: Any = {column: values} if column else {"values": map(to_wire, values)}
+    return Batch(series=series, times_us=times_us, **columns)
+
+
+def record(twin_id: str, *batches: Batch, expected: int | None = None) -> Operation:
+    return Operation(record=Record(twin_id=twin_id, batches=batches, expected_version=expected))
 
 
 def relate(source: str, name: str, target: str, expected: int | None = None) -> Operation:

@@ -26,7 +26,7 @@ from twinledger.ledger.json_form import record_to_json
 @json_option
 @connection_options
 def get(twin_id: str, full: bool, as_json: bool, connection: Connection) -> None:
-    """Shows a twin: its properties, where each value came from, and its relationships."""
+    """Shows a twin: its properties, where each value came from, its relationships and series."""
     twin = connection.run(lambda ledger: ledger.twins.get(twin_id))
     if as_json:
         print_json(twin)
@@ -67,6 +67,21 @@ def _print_twin(twin: Twin, full: bool) -> None:
         click.echo()
         rows = [(each.name, each.target_id) for each in twin.relationships]
         print_table(("RELATIONSHIP", "TARGET"), rows)
+    if twin.series:
+        click.echo()
+        print_table(
+            ("SERIES", "SAMPLES", "EARLIEST", "LATEST", "LATEST VALUE"),
+            [
+                (
+                    each.name,
+                    each.count,
+                    time_text(each.earliest_us),
+                    time_text(each.latest_us),
+                    value_text(each.value, full=full),
+                )
+                for each in twin.series
+            ],
+        )
 
 
 @click.command(

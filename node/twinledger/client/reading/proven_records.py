@@ -31,8 +31,8 @@ from twinledger.proofs.claims import (
 )
 from twinledger.twins import records
 from twinledger.twins.operations import registry
-from twinledger.twins.records import Origin, Property, Relationship
-from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, twin_leaf_kind
+from twinledger.twins.records import Origin, Property, Relationship, Series
+from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, SERIES, twin_leaf_kind
 from twinledger.v1 import twin_service_pb2
 
 _HASH_BYTES = 32
@@ -79,6 +79,7 @@ def _twin(
     return _summary(twin_id, record, height).with_content(
         (_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
         (_relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP),
+        (_series(k, v) for kind, k, v in disclosed if kind is SERIES),
         partial=partial,
     )
 
@@ -114,6 +115,10 @@ def _property(key: str, record: dict[str, Any]) -> Property:
 def _relationship(key: str, record: dict[str, Any]) -> Relationship:
     name, _, target_id = key.removeprefix(_RELATIONSHIP).partition("/")
     return Relationship(RelationshipName(name), TwinId(target_id), Origin.read(record["origin"]))
+
+
+def _series(key: str, record: dict[str, Any]) -> Series:
+    return Series(key.partition("/")[2], **{**record, "origin": Origin.read(record["origin"])})
 
 
 def block_of(claim: BlockClaim) -> Block:

@@ -26,7 +26,7 @@ def merge(twins: dict[str, Twin], claim: PartsClaim, height: int) -> None:
     for twin_id, twin in summaries_of(claim, height).items():
         previous = twins[twin_id].relationships if twin_id in twins else ()
         proven = (*previous, *relationships.get(twin_id, ()))
-        twins[twin_id] = twin.with_content((), proven, partial=True)
+        twins[twin_id] = twin.with_content((), proven, (), partial=True)
 
 
 def walk(

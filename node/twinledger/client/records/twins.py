@@ -11,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import IdentityName, PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.transaction import TransactionId
-from twinledger.twins.records import Action, Origin, Property, Relationship
+from twinledger.twins.records import Action, Origin, Property, Relationship, Series
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
 
@@ -42,6 +42,13 @@ def _property(message: twin_service_pb2.Property) -> Property:
 def _relationship(message: twin_service_pb2.Relationship) -> Relationship:
     name, target_id = RelationshipName(message.name), TwinId(message.target_id)
     return Relationship(name, target_id, _origin(message.origin))
+
+
+def _series(message: twin_service_pb2.Series) -> Series:
+    value, origin = from_message(message.value), _origin(message.origin)
+    return Series(
+        message.name, message.count, message.earliest_us, message.latest_us, value, origin
+    )
 
 
 def _explain_missing(record: object, name: str) -> NoReturn:
@@ -83,13 +90,18 @@ class TwinSummary:
         self,
         properties: Iterable[Property],
         relationships: Iterable[Relationship],
+        series: Iterable[Series],
         *,
         partial: bool,
     ) -> "Twin":
         """Returns the whole twin."""
         own = {each.name: getattr(self, each.name) for each in fields(TwinSummary)}
         return Twin(
-            **own, properties=tuple(properties), relationships=tuple(relationships), partial=partial
+            **own,
+            properties=tuple(properties),
+            relationships=tuple(relationships),
+            series=tuple(series),
+            partial=partial,
         )
 
     @classmethod
@@ -109,16 +121,18 @@ class TwinSummary:
 
 @dataclass(frozen=True, slots=True)
 class Twin(TwinSummary):
-    """A twin at one height, with its properties and relationships.
+    """A twin at one height, with its properties, relationships and series.
 
     Attributes:
         properties: Ordered by section and path.
         relationships: Outgoing, ordered by name and target.
-        partial: Whether it has properties or relationships that this identity may not read.
+        series: Its series of samples, ordered by name.
+        partial: Whether it has properties, relationships or series that this identity may not read.
     """
 
     properties: tuple[Property, ...]
     relationships: tuple[Relationship, ...]
+    series: tuple[Series, ...] = ()
     partial: bool = False
 
     @property
@@ -146,6 +160,7 @@ class Twin(TwinSummary):
         return TwinSummary.from_message(message, height).with_content(
             map(_property, message.properties),
             map(_relationship, message.relationships),
+            map(_series, message.series),
             partial=message.partial,
         )
 

@@ -19,6 +19,7 @@ from twinledger.ledger.catalogue.node import NODE
 from twinledger.ledger.catalogue.proofs import PROOFS
 from twinledger.ledger.catalogue.reading import READING
 from twinledger.ledger.catalogue.recovery import RECOVERY
+from twinledger.ledger.catalogue.series import SERIES
 from twinledger.ledger.catalogue.transaction import TRANSACTION
 from twinledger.ledger.catalogue.twins import TWINS
 
@@ -26,6 +27,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "The transaction": TRANSACTION,
     "The node that was asked": ADMISSION,
     "Twins": TWINS,
+    "Series": SERIES,
     "Identities": IDENTITIES,
     "Governance": GOVERNANCE,
     "Recovery": RECOVERY,
@@ -40,5 +42,5 @@ CATALOGUE: dict[Code, Entry] = {
     code: entry for section in SECTIONS.values() for code, entry in section.items()
 }
 
-REJECTIONS: frozenset[Code] = frozenset([*TRANSACTION, *TWINS, *IDENTITIES, *GOVERNANCE])
+REJECTIONS: frozenset[Code] = frozenset([*TRANSACTION, *TWINS, *SERIES, *IDENTITIES, *GOVERNANCE])
 """The codes with which execution refuses a transaction because of its content."""

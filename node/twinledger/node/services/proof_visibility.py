@@ -2,13 +2,13 @@
 
 A proof discloses more than its subject: the whole transaction around an update, or the key next to
 an absent one. So some things that a caller may read are not proven to it. Nothing that it may not
-read is ever proven to it.
+read is ever proven to it. The hashes of a neighbour are disclosed only for the empty periods of a
+series, without which no range of totals could be proven (decision 0036).
 """
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import End, StateProof
@@ -16,7 +16,13 @@ from twinledger.node.services.updates import updates_of
 from twinledger.node.services.visibility import Visibility
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import PropertyClaim, StateClaim
-from twinledger.twins.state_kinds import Readers, StateLeafKind, kind_of, twin_leaf_kind
+from twinledger.twins.state_kinds import (
+    Readers,
+    StateLeafKind,
+    kind_of,
+    state_leaf_kind,
+    twin_leaf_kind,
+)
 from twinledger.v1 import twin_service_pb2 as pb
 
 
@@ -60,9 +66,11 @@ class ProofVisibility:
         kind = kind_of(key, Code.ACCESS_DENIED)
         if kind.readers is Readers.EVERYONE:
             return
-        of_twin = isinstance(kind, StateLeafKind) and kind.readers is not Readers.NOBODY_ELSE
-        if not (of_twin and self.visibility.reads_kind(kind, _twin_in(key, kind.prefix))):
-            raise _denied("a value that is hidden from this identity")
+        if isinstance(kind, StateLeafKind) and kind.readers is not Readers.NOBODY_ELSE:
+            twin_id, path = kind.part(key[len(kind.prefix) :].decode("ascii", "replace"))
+            if self.visibility.reads_kind(kind, twin_id, path):
+                return
+        raise _denied("a value that is hidden from this identity")
 
     def require_no_neighbour(self, claim: StateClaim | PropertyClaim) -> None:
         """Refuses a proof of absence that discloses another key, unless the caller may read all."""
@@ -112,11 +120,11 @@ def _authors(raw: bytes) -> Sequence[str]:
 def _absences(claim: StateClaim | PropertyClaim) -> list[bytes]:
     if isinstance(claim, PropertyClaim):
         return [claim.proof] if claim.leaf is None else []
-    return [each.proof for each in claim.values if each.value is None]
-
-
-def _twin_in(key: bytes, prefix: bytes) -> TwinId:
-    return names.twin_id(key[len(prefix) :].decode("ascii", "replace"))
+    return [
+        each.proof
+        for each in claim.values
+        if each.value is None and not state_leaf_kind(each.key, Code.BAD_REQUEST).proves_gaps
+    ]
 
 
 def _denied(detail: str) -> LedgerError:

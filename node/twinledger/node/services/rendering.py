@@ -13,7 +13,7 @@ from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.node.services.visibility import sees_detail
 from twinledger.storage.chain.reader import StoredBlock
-from twinledger.twins.records import Origin, Property, Relationship, TwinRecord
+from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
 from twinledger.v1 import (
     block_pb2,
     consortium_service_pb2,
@@ -109,6 +109,7 @@ def twin_message(
     twin: TwinRecord,
     properties: Iterable[Property] = (),
     relationships: Iterable[Relationship] = (),
+    series: Iterable[Series] = (),
 ) -> twin_service_pb2.Twin:
     """Renders a twin."""
     return twin_service_pb2.Twin(
@@ -134,11 +135,22 @@ def twin_message(
             )
             for item in relationships
         ],
+        series=[
+            twin_service_pb2.Series(
+                name=item.name,
+                count=item.count,
+                earliest_us=item.earliest_us,
+                latest_us=item.latest_us,
+                value=to_wire(item.value),
+                origin=origin_message(item.origin),
+            )
+            for item in series
+        ],
     )
 
 
 def origin_message(origin: Origin) -> twin_service_pb2.Origin:
-    """Renders the origin of a property or relationship."""
+    """Renders the origin of a write."""
     return twin_service_pb2.Origin(
         transaction_id=origin.transaction_id,
         authors=origin.authors,

@@ -30,7 +30,7 @@ from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import Access, Ground
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
-from twinledger.twins.reading import load_twin, properties, relationships
+from twinledger.twins.reading import load_twin, properties, relationships, series
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS
 from twinledger.v1 import access_pb2
@@ -219,8 +219,14 @@ def _visible_twin(visibility: Visibility, twin: TwinRecord) -> pb.Twin:
         visibility.properties(twin, every),
         visibility.relationships(twin.twin_id, edges),
     )
-    message = twin_message(twin, seen, related)
-    message.partial = len(seen) + len(related) < len(every) + len(edges)
+    recorded = series(visibility.state, twin.twin_id)
+    readable = [each for each in recorded if visibility.reads_series(twin.twin_id, each.name)]
+    message = twin_message(twin, seen, related, readable)
+    message.partial = (len(seen), len(related), len(readable)) != (
+        len(every),
+        len(edges),
+        len(recorded),
+    )
     return message
 
 

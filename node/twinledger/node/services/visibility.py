@@ -21,7 +21,8 @@ from twinledger.twins.operations.registry import disclose
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import Property, Relationship, TwinRecord
-from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, Readers, StateKind
+from twinledger.twins.state_keys import series_leaf_key
+from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, SERIES, Readers, StateKind
 from twinledger.v1 import twin_service_pb2 as pb
 
 
@@ -109,6 +110,10 @@ class Visibility:
     def relates(self, twin_id: TwinId, name: str, target_id: str) -> bool:
         """Returns whether the caller may read one relationship of a twin."""
         return self.reads_kind(RELATIONSHIP, twin_id, f"{RELATIONSHIPS}/{name}/{target_id}")
+
+    def reads_series(self, twin_id: TwinId, series: str) -> bool:
+        """Returns whether the caller may read one series of a twin."""
+        return self.reads_kind(SERIES, twin_id, series_leaf_key(series))
 
     def update(self, update: pb.TwinUpdate) -> pb.TwinUpdate:
         """Returns an update as the caller may read it."""

@@ -50,6 +50,8 @@ def _naming(leaf_key: bytes) -> dict[str, str]:
     if kind is state_kinds.RELATIONSHIP:
         name, _, target = rest.partition("/")
         return {"name": name, "target": target}
+    if kind is state_kinds.SERIES:
+        return {"name": rest}
     return {"key": key}
 
 

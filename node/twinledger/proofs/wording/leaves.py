@@ -9,7 +9,7 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.names import Section
 from twinledger.proofs.wording.operations import complete, link_phrase, property_phrase
-from twinledger.proofs.wording.phrases import listing, name, plural, value
+from twinledger.proofs.wording.phrases import listing, moment, name, plural, value
 from twinledger.twins import state_kinds
 
 
@@ -64,9 +64,20 @@ def _no_link(twin_id: str, key: str) -> str:
     return f"no {link_phrase(twin_id, relationship, target)}"
 
 
+def _series(twin_id: str, leaf: dict[str, Any]) -> str:
+    samples = plural(leaf["count"], "sample", "samples")
+    latest = f"{value(value_from_json(leaf['value']))} on {moment(leaf['latest_us'])}"
+    return f"{samples} of {name(twin_id)}'s {name(leaf['name'])} (the latest: {latest})"
+
+
+def _no_series(twin_id: str, key: str) -> str:
+    return f"no samples of {name(twin_id)}'s {name(key.partition('/')[2])}"
+
+
 LEAF_WORDS: Final = {
     "property": LeafWords(_property, _no_property, counts_zero=True),
     "relationship": LeafWords(_link, _no_link, counts_zero=True),
+    "series": LeafWords(_series, _no_series),
 }
 """The words for each kind, by its `TwinLeafKind.name`."""
 

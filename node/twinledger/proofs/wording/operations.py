@@ -12,8 +12,8 @@ from twinledger.ledger import json_form, values
 from twinledger.ledger.canonical import MAX_DEPTH
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
-from twinledger.proofs.wording.phrases import listing, moment, name, names, value
-from twinledger.v1 import governance_pb2, operation_pb2
+from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
+from twinledger.v1 import governance_pb2, operation_pb2, telemetry_pb2
 
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 
@@ -30,6 +30,7 @@ class Verb(Enum):
     GIVE = "gave"
     MAKE = "made"
     PROPOSE = "proposed"
+    RECORD = "recorded"
     REMOVE = "removed"
     REPLACE = "replaced"
     REQUIRE = "required"
@@ -137,6 +138,22 @@ def _retire(message: operation_pb2.RetireTwin) -> Actions:
 
 def _transfer(message: operation_pb2.TransferTwin) -> Actions:
     return [(Verb.TRANSFER, f"the twin {name(message.twin_id)} to {name(message.new_owner)}")]
+
+
+def _record(message: telemetry_pb2.Record) -> Actions:
+    times_us: dict[str, list[int]] = {}
+    for batch in message.batches:
+        times_us.setdefault(batch.series, []).extend(batch.times_us)
+    if not times_us or not all(times_us.values()):
+        raise LedgerError(Code.BAD_BATCH)
+    return [(Verb.RECORD, _samples(message.twin_id, *each)) for each in times_us.items()]
+
+
+def _samples(twin_id: str, series: str, times_us: list[int]) -> str:
+    first, last = moment(min(times_us)), moment(max(times_us))
+    dates = first if first == last else f"from {first} to {last}"
+    count = plural(len(times_us), "sample", "samples")
+    return f"{count} of {name(twin_id)}'s {name(series)} (dated {dates})"
 
 
 # Policies.
@@ -275,6 +292,7 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "update_twin": _changes,
     "relate": lambda message: [(Verb.ADD, f"a {_link(message)}")],
     "unrelate": lambda message: [(Verb.REMOVE, f"the {_link(message)}")],
+    "record": _record,
     "retire_twin": _retire,
     "transfer_twin": _transfer,
     "put_access_rule": _put_rule,

@@ -292,8 +292,7 @@ def _new_value(twin_id: TwinId, change: Change, previous: bytes | None) -> Canon
     if change.kind is Action.INCREMENT:
         return _sum(twin_id, change, previous)
     if type(value) is int and previous is not None and type(property_number(previous)) is float:
-        double = numbers.as_double(value)
-        return value if double is None else double
+        return numbers.double_if_equal(value)
     return value
 
 

@@ -9,11 +9,13 @@ import pytest
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import (
     admit,
+    batch,
     create,
     delete,
     increment,
     put_rule,
     put_sign_off,
+    record,
     relate,
     retire,
     revoke,
@@ -142,6 +144,8 @@ def signed_by(required: int, *parties: str) -> wire.Operation:
 
 
 BAD: dict[str, tuple[wire.Operation, Code]] = {
+    "no batch": (record("a"), Code.BAD_BATCH),
+    "a huge sample": (record("a", batch("t", [1], [1e300])), Code.SAMPLE_TOO_LARGE),
     "no kind": (wire.Operation(), Code.UNKNOWN_OPERATION),
     "a proposal of nothing": (
         wire.Operation(propose=governance_pb2.Propose(ground=bytes(32))),

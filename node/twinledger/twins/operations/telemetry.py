@@ -1,0 +1,256 @@
+"""The operation `record`, which adds samples to series of a twin and to their totals.
+
+No refusal depends on earlier samples. So no sample can block later ones, and an identity that may
+only write learns nothing about them.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from operator import le
+from typing import Any, Final
+
+from twinledger.consortium.operations.kind import Context, optional
+from twinledger.ledger import names
+from twinledger.ledger.canonical import CanonicalValue, encode
+from twinledger.ledger.domains import ZERO_HASH
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import PropertyPath, TwinId
+from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.state import StateDraft
+from twinledger.ledger.values import from_wire
+from twinledger.twins import numbers, state_keys, tallies
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.operations.guard import Guard
+from twinledger.twins.operations.kind import TwinOperationKind, Viewer
+from twinledger.twins.reading import load_active_twin
+from twinledger.twins.records import SeriesSpan, TwinRecord
+from twinledger.twins.state_kinds import SERIES
+from twinledger.twins.totals import (
+    CALENDAR_END_US,
+    HOUR_US,
+    PeriodRecord,
+    TotalsKey,
+    chain_samples,
+    periods_at,
+)
+from twinledger.twins.tree import leaf_salt
+from twinledger.v1 import telemetry_pb2
+
+SAMPLE_LEAD_US_MAX: Final = 600_000_000
+"""How far a sample's time may lie after the time of its block."""
+SAMPLE_MAGNITUDE_MAX: Final = 1e280
+"""No sum of fewer than 2^63 such numbers overflows."""
+SAMPLE_BYTES_MAX: Final = 1_024
+"""The size of a canonical value. Every batch rewrites its series' last sample, whatever it adds."""
+
+_BATCH_WORK: Final = 500
+"""The cost of a batch's four leaves, with their trees."""
+_LEVEL_WORK: Final = 5
+"""The cost, for each author, of each path whose rules apply to a batch."""
+_NUMBER_WORK: Final = 2
+_VALUE_WORK: Final = 10
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """Samples of one series within one hour. The values are all ints, all doubles, or neither."""
+
+    series: PropertyPath
+    times_us: list[int]
+    values: list[Any]
+
+    @property
+    def numeric(self) -> bool:
+        """Whether its values are numbers."""
+        return type(self.values[0]) in (int, float)
+
+    @property
+    def rule_path(self) -> str:
+        """Its series as access rules name it."""
+        return state_keys.series_leaf_key(self.series)
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """Adds batches to series of a twin, in order."""
+
+    twin_id: TwinId
+    expected_version: int | None
+    observed_at_us: int | None
+    batches: tuple[Batch, ...]
+
+
+def _read_record(message: telemetry_pb2.Record, limits: Limits) -> Record:
+    twin_id = names.twin_id(message.twin_id)
+    if not message.batches:
+        raise LedgerError(Code.BAD_BATCH, "there is no batch")
+    return Record(
+        twin_id,
+        optional(message, "expected_version"),
+        optional(message, "observed_at_us"),
+        tuple([_read_batch(batch, limits) for batch in message.batches]),
+    )
+
+
+def _read_batch(message: telemetry_pb2.Batch, limits: Limits) -> Batch:
+    series = names.path(message.series, limits.max_path_depth)
+    times_us = message.times_us[:]
+    lengths = [len(each) for each in (message.doubles, message.ints, message.values) if each]
+    if lengths != [len(times_us)]:
+        columns = " and ".join(map(str, lengths)) or "no"
+        raise LedgerError(Code.BAD_BATCH, f"{series} has {len(times_us)} times, {columns} values")
+    _check_times(series, times_us)
+    values: list[Any]
+    if message.doubles:
+        values = _checked_doubles(series, message.doubles[:])
+    else:
+        values = message.ints[:] or [_read_value(series, each, limits) for each in message.values]
+    return Batch(series, times_us, values)
+
+
+def _check_times(series: str, times_us: list[int]) -> None:
+    if not all(map(le, times_us, times_us[1:])):
+        index = next(i for i in range(1, len(times_us)) if times_us[i] < times_us[i - 1])
+        detail = f"in {series}, times_us[{index}] is less than the time before it"
+        raise LedgerError(Code.BAD_BATCH, detail)
+    first_us, last_us = times_us[0], times_us[-1]
+    if first_us < 0:
+        raise LedgerError(Code.BAD_SAMPLE_TIME, f"{first_us} in {series} is before 1970")
+    if last_us >= CALENDAR_END_US:
+        raise LedgerError(Code.BAD_SAMPLE_TIME, f"{last_us} in {series} is after the year 9999")
+    if first_us // HOUR_US != last_us // HOUR_US:
+        detail = f"{series} runs from the hour {_hour(first_us)} into {_hour(last_us)}"
+        raise LedgerError(Code.BAD_BATCH, detail)
+
+
+def _hour(time_us: int) -> str:
+    return f"{periods_at(time_us)[-1].name}:00Z"
+
+
+def _checked_doubles(series: str, doubles: list[float]) -> list[float]:
+    if not all(map(math.isfinite, doubles)):
+        index = next(i for i, each in enumerate(doubles) if not math.isfinite(each))
+        raise LedgerError(Code.NOT_FINITE, f"in {series}, doubles[{index}] is {doubles[index]}")
+    if abs(extreme := max(doubles, key=abs)) > SAMPLE_MAGNITUDE_MAX:
+        raise LedgerError(Code.SAMPLE_TOO_LARGE, f"{extreme} in {series} could overflow a sum")
+    return doubles
+
+
+def _read_value(series: str, message: Any, limits: Limits) -> CanonicalValue:
+    value = from_wire(message, limits)
+    if type(value) in (int, float):
+        raise LedgerError(Code.BAD_BATCH, f"in {series}, {value!r} is not in a column of numbers")
+    if (size := len(encode(value))) > SAMPLE_BYTES_MAX:
+        raise LedgerError(Code.SAMPLE_TOO_LARGE, f"a value of {series} has {size:,} bytes")
+    return value
+
+
+def record(state: StateDraft, operation: Record, context: Context) -> Event:
+    """Adds samples to series of a twin.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
+            VERSION_MISMATCH, BAD_SAMPLE_TIME or TOO_MANY_SERIES.
+    """
+    twin = load_active_twin(state, operation.twin_id)
+    paths = [batch.rule_path for batch in operation.batches]
+    Guard.of(state, twin, context).require(Permission.WRITE, paths, operation.expected_version)
+    origin = origin_of_write(context, operation.observed_at_us).encode()
+    for batch in operation.batches:
+        if batch.times_us[-1] > context.time_us + SAMPLE_LEAD_US_MAX:
+            lead_s = (batch.times_us[-1] - context.time_us) // 1_000_000
+            detail = f"a sample of {batch.series} is {lead_s:,} seconds ahead of the ledger's time"
+            raise LedgerError(Code.BAD_SAMPLE_TIME, detail)
+        key = state_keys.series_key(twin.twin_id, batch.series)
+        span = _load_span(state, key, twin, context.limits)
+        values = _stored_values(batch, span)
+        salt = leaf_salt(context.salt, context.operation_index, batch.rule_path.encode())
+        state.put(key, SeriesSpan.after(span, batch.times_us, values[-1]).encode(origin, salt))
+        _add_to_totals(state, twin, batch, values, context)
+    return store_update(state, twin, context, EventKind.SAMPLES_RECORDED)
+
+
+def _load_span(
+    state: StateDraft, key: bytes, twin: TwinRecord, limits: Limits
+) -> SeriesSpan | None:
+    """Returns what a series has so far. A new one is counted, and has None."""
+    raw = state.get(key)
+    if raw is not None:
+        return SeriesSpan.decode(raw)
+    if tallies.add_series(state, key) > limits.max_properties:
+        detail = f"{twin.twin_id} may have {limits.max_properties:,}"
+        raise LedgerError(Code.TOO_MANY_SERIES, detail)
+    return None
+
+
+def _stored_values(batch: Batch, span: SeriesSpan | None) -> list[Any]:
+    """Returns the values as the state keeps them: ints that follow a double are doubles."""
+    if span is not None and span.ends_in_double and type(batch.values[0]) is int:
+        return [numbers.double_if_equal(each) for each in batch.values]
+    return batch.values
+
+
+def _add_to_totals(
+    state: StateDraft, twin: TwinRecord, batch: Batch, values: list[Any], context: Context
+) -> None:
+    version = twin.version + 1
+    for period in periods_at(batch.times_us[0]):
+        key = TotalsKey(twin.twin_id, batch.series, period).encode()
+        if (raw := state.get(key)) is None:
+            totals = PeriodRecord(b"", 0, 0, None, None, 0.0, version, version, b"")
+        else:
+            totals = PeriodRecord.decode(raw)
+        digest = totals.digest
+        if period.is_hour:  # over the values as signed, which is how a history shows them
+            digest = chain_samples(digest or ZERO_HASH, batch.times_us, batch.values)
+        totals = totals._replace(
+            salt=leaf_salt(context.salt, context.operation_index, key),
+            samples=totals.samples + len(values),
+            last_version=version,
+            digest=digest,
+        )
+        state.put(key, (totals.with_numbers(values) if batch.numeric else totals).encode())
+
+
+def _record_work(operation: Record, authors: int) -> int:
+    work = 0
+    for batch in operation.batches:
+        levels = batch.series.count("/") + 3  # with the top and the whole twin
+        work += _BATCH_WORK + _LEVEL_WORK * levels * authors
+        work += len(batch.values) * (_NUMBER_WORK if batch.numeric else _VALUE_WORK)
+    return work
+
+
+def _disclose_record(message: telemetry_pb2.Record, viewer: Viewer) -> telemetry_pb2.Record | None:
+    twin_id = TwinId(message.twin_id)
+    readable = [
+        batch
+        for batch in message.batches
+        if viewer.reads_kind(SERIES, twin_id, state_keys.series_leaf_key(batch.series))
+    ]
+    if len(readable) == len(message.batches):
+        return message
+    if not readable:
+        return None
+    return telemetry_pb2.Record(
+        twin_id=twin_id,
+        expected_version=optional(message, "expected_version"),
+        observed_at_us=optional(message, "observed_at_us"),
+        batches=readable,
+    )
+
+
+KINDS: Final = (
+    TwinOperationKind(
+        message=telemetry_pb2.Record,
+        read=_read_record,
+        apply=record,
+        work=110,
+        extra_work=_record_work,
+        disclose=_disclose_record,
+    ),
+)

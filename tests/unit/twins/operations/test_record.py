@@ -1,0 +1,154 @@
+"""Recording samples: the series, its totals, and every refusal."""
+
+import math
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from tests.unit.execution.chain import MAKER, SECOND_US, START_US, Chain, signer
+from tests.unit.ledger.wire import admit, batch, create, put_rule, record, retire
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.roles import Role
+from twinledger.ledger.values import to_wire
+from twinledger.twins import reading
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.records import Series
+from twinledger.twins.totals import CALENDAR_END_US, HOUR_US, Period, PeriodRecord, periods_at
+from twinledger.v1.telemetry_pb2 import Batch
+
+HOUR, DAY, MONTH = "1970-01-01T00", "1970-01-01", "1970-01"
+
+
+def recorded(*batches: Batch) -> Chain:
+    """A chain in which each batch was recorded by an operation of its own."""
+    chain = Chain()
+    assert chain.submit(create("pump"), *[record("pump", each) for each in batches]).committed
+    return chain
+
+
+def totals(chain: Chain, period: str) -> PeriodRecord:
+    return PeriodRecord.decode(chain.state.leaves[f"totals/pump/t/{period}".encode()])
+
+
+def series(chain: Chain) -> Series:
+    (only,) = reading.series(chain.state, TwinId("pump"))
+    return only
+
+
+def test_a_batch_counts_in_its_hour_day_and_month():
+    chain = recorded(
+        batch("t", [1, 2], [1.5, -2.0]), batch("t", [HOUR_US], [7.0]), batch("t", [DAY_US], [9.0])
+    )
+    assert totals(chain, HOUR)[1:8] == (2, 2, -2.0, 1.5, -0.5, 2, 2)
+    assert totals(chain, DAY)[1:] == (3, 3, -2.0, 7.0, 6.5, 2, 3, b"")
+    assert totals(chain, MONTH)[1:] == (4, 4, -2.0, 9.0, 15.5, 2, 4, b"")
+
+
+def test_the_last_sample_is_the_latest_by_time_and_then_by_recording():
+    chain = recorded(batch("t", [5, 9], [1, 2]), batch("t", [9], [3]), batch("t", [2], [4]))
+    assert (series(chain).count, series(chain).earliest_us) == (4, 2)
+    assert (series(chain).latest_us, series(chain).value) == (9, 3)
+
+
+def test_totals_do_not_depend_on_the_cuts_between_batches_nor_on_the_column():
+    times, values = range(5), [1e16, 1.0, 1.0, -1e16, 3.0]
+    whole = totals(recorded(batch("t", times, values)), HOUR)
+    assert whole.sum == 3.0  # a compensated sum would be 5.0
+    for cut in range(1, 5):
+        ints = [int(each) for each in values[cut:]]
+        parts = recorded(batch("t", times[:cut], values[:cut]), batch("t", times[cut:], ints))
+        assert totals(parts, HOUR)[1:6] == whole[1:6]
+        assert totals(parts, HOUR).digest == whole.digest
+
+
+def test_ints_after_a_double_are_doubles_unless_none_equals_them():
+    chain = recorded(batch("t", [1], [0.5]), batch("t", [2, 3], [2**53 + 1, -5]))
+    stored = (series(chain).value, totals(chain, HOUR).min, totals(chain, HOUR).max)
+    assert repr(stored) == repr((-5.0, -5.0, 2**53 + 1))
+    assert repr(series(recorded(batch("t", [1], [5]))).value) == "5"
+
+
+def test_values_that_are_no_numbers_are_only_counted():
+    chain = recorded(batch("t", [1, 2], ["on", True]))
+    assert totals(chain, HOUR)[1:6] == (2, 0, None, None, 0.0)
+    assert chain.submit(record("pump", batch("t", [3], [4]))).committed
+    assert totals(chain, HOUR)[1:6] == (3, 1, 4, 4, 4.0)
+
+
+@pytest.mark.parametrize("extreme", [1e280, -1e280, 2**63 - 1, -(2**63)])
+def test_extreme_samples_block_no_later_ones(extreme: float):
+    chain = recorded(*[batch("t", range(100), [extreme] * 100)] * 3, batch("t", [1], [1.0]))
+    assert totals(chain, MONTH).sum == pytest.approx(300 * extreme)
+
+
+REFUSED: dict[str, tuple[Any, str]] = {
+    "no samples": (Batch(series="t"), "BAD_BATCH"),
+    "more times than values": (batch("t", [1, 2], [1.0]), "BAD_BATCH"),
+    "two columns": (Batch(series="t", times_us=[1], doubles=[1], ints=[1]), "BAD_BATCH"),
+    "a number among values": (Batch(series="t", times_us=[1], values=[to_wire(1)]), "BAD_BATCH"),
+    "falling times": (batch("t", [1, 3, 2], [1, 2, 3]), "BAD_BATCH"),
+    "across an hour": (batch("t", [HOUR_US - 1, HOUR_US], [1, 2]), "BAD_BATCH"),
+    "before 1970": (batch("t", [-1], [1]), "BAD_SAMPLE_TIME"),
+    "beyond the calendar": (batch("t", [2**63 - 1], [1]), "BAD_SAMPLE_TIME"),
+    "in the future": (batch("t", [START_US + 600 * SECOND_US + 1], [1]), "BAD_SAMPLE_TIME"),
+    "infinite": (batch("t", [1, 2], [1.0, -math.inf]), "NOT_FINITE"),
+    "not a number": (batch("t", [1, 2], [1.0, math.nan]), "NOT_FINITE"),
+    "too great for sums": (batch("t", [1, 2], [1.0, -1.1e280]), "SAMPLE_TOO_LARGE"),
+    "too long": (batch("t", [1], ["x" * 1020]), "SAMPLE_TOO_LARGE"),
+    "a bad name": (batch("t t", [1], [1]), "BAD_PATH"),
+}
+
+
+@pytest.mark.parametrize(("bad", "code"), REFUSED.values(), ids=REFUSED)
+def test_a_bad_batch_is_refused_with_its_code_and_nothing_is_recorded(bad: Batch, code: str):
+    chain = recorded()
+    assert chain.outcome(record("pump", batch("t", [1], [1]), bad)) == code
+    assert not list(chain.state.scan(b"totals/"))
+
+
+def test_the_bounds_themselves_are_allowed():
+    recorded(batch("t", [START_US + 600 * SECOND_US], [1]), batch("t", [0, 0], ["x" * 1019, None]))
+
+
+def test_recording_needs_an_active_twin_a_batch_and_the_expected_version():
+    chain, one = recorded(), batch("t", [1], [1])
+    assert chain.outcome(record("pump")) == "BAD_BATCH"
+    assert chain.outcome(record("tank", one)) == "TWIN_NOT_FOUND"
+    assert chain.outcome(record("pump", one, expected=7)) == "VERSION_MISMATCH"
+    assert chain.outcome(retire("pump"), record("pump", one)) == "TWIN_RETIRED"
+
+
+def test_the_owners_devices_may_record_and_others_only_where_a_rule_lets_them():
+    chain, device = recorded(), signer("utility/meter")
+    chain.submit(admit(device.identity, device.key.public_key, Role.DEVICE))
+    speed, flow = batch("motor/speed", [1], [1]), batch("flow", [1], [1])
+    assert chain.submit(record("pump", speed, flow), by=[device]).committed
+    chain.submit(put_rule("pump", "member:maker", Permission.WRITE, path="telemetry/motor"))
+    assert chain.submit(record("pump", speed), by=[MAKER]).committed
+    assert chain.outcome(record("pump", speed, flow), by=[MAKER]) == "ACCESS_DENIED"
+
+
+def test_a_twin_at_its_limit_of_series_still_takes_samples_for_those_it_has():
+    chain = recorded(batch("a", [1], [1]), batch("b", [1], [1]))
+    chain.limit(replace(DEFAULT_LIMITS, max_properties=2))
+    assert chain.outcome(record("pump", batch("c", [1], [1]))) == "TOO_MANY_SERIES"
+    chain.limit(replace(DEFAULT_LIMITS, max_properties=1))
+    assert chain.submit(record("pump", batch("b", [2], [1]))).committed
+
+
+@pytest.mark.parametrize("time_us", [0, 951_868_799_999_999, START_US, CALENDAR_END_US - 1])
+def test_a_period_contains_its_time_and_comes_back_from_its_name(time_us: int):
+    for period in periods_at(time_us):
+        assert period.from_us <= time_us < period.to_us
+        assert Period.parse(period.name) == period
+
+
+@pytest.mark.parametrize(
+    "name", ["1969-12", "1970-01-00", "2026-13", "2026-02-29", "2026-02-01T24", "9999-12-32", "26"]
+)
+def test_other_names_are_no_periods(name: str):
+    with pytest.raises(LedgerError, match="names no hour"):
+        Period.parse(name)
