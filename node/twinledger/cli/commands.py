@@ -34,6 +34,9 @@ COMMANDS = {
     "twin": LazyCommand(
         f"{_HERE}.twins.commands", "twin", "client", "Create, change, read and prove twins.", _USING
     ),
+    "model": LazyCommand(
+        f"{_HERE}.models.commands", "model", "client", "Define the types of twins.", _USING
+    ),
     "access": LazyCommand(
         f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
     ),
