@@ -14,6 +14,7 @@ from twinledger.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
     ChangeRules,
+    GrantNamespaces,
     RemoveMember,
 )
 from twinledger.consortium.governance.changes import Change as ProposedChange
@@ -392,6 +393,9 @@ def propose(ground: bytes, change: ProposedChange) -> Operation:
         case ChangeProtocol(version, activation_height):
             fields = {"version": version, "activation_height": activation_height}
             message.change_protocol.CopyFrom(request(governance_pb2.ChangeProtocol, **fields))
+        case GrantNamespaces(namespaces, member):
+            grant = request(governance_pb2.GrantNamespaces, namespaces=namespaces, member=member)
+            message.grant_namespaces.CopyFrom(grant)
     return Operation(propose=message)
 
 

@@ -9,6 +9,7 @@ Read in this order:
 * ``nodes``, ``rules``, ``members``: the consortium's record; ``identities``: who may sign.
 * ``distinct``, ``storing``: the conditions for a changed record; ``convictions`` and
   ``own_changes``: records of evidence and of each member's daily quota.
+* ``namespaces``: who may register a model under an id.
 * ``configuration``: how Raft's configuration follows the record.
 * ``witnesses``: who certifies heads, and certificates.
 * ``files/``: genesis and join files.

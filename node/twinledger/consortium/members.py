@@ -70,6 +70,8 @@ class Consortium:
         leaving: Nodes that were replaced or whose member was removed, with their members, ordered
             by id. They take part in ordering until they have left the configuration, and count for
             nothing else.
+        namespaces: The namespaces of models that votes have granted, with their members, ordered
+            by namespace.
     """
 
     name: str
@@ -79,6 +81,7 @@ class Consortium:
     set_number: int = 0
     rules: Rules = DEFAULT_RULES
     leaving: tuple[tuple[MemberName, Node], ...] = ()
+    namespaces: tuple[tuple[str, MemberName], ...] = ()
 
     @property
     def nodes(self) -> tuple[tuple[MemberName, Node], ...]:
@@ -116,6 +119,7 @@ class Consortium:
                 "set_number": self.set_number,
                 "rules": asdict(self.rules),
                 **({"leaving": leaving} if leaving else {}),
+                **({"namespaces": dict(self.namespaces)} if self.namespaces else {}),
             }
         )
 
@@ -132,7 +136,7 @@ class Consortium:
                 "set_number": int(set_number),
                 "rules": dict(rules),
                 **other,
-            } if other.keys() <= {"leaving"}:
+            } if other.keys() <= {"leaving", "namespaces"}:
                 return cls(
                     name,
                     _read_members(members),
@@ -140,7 +144,8 @@ class Consortium:
                     epoch,
                     set_number,
                     Rules(**_numbers(rules, Rules)),
-                    _read_leaving(other["leaving"]) if other else (),
+                    _read_leaving(other["leaving"]) if "leaving" in other else (),
+                    _read_grants(other["namespaces"]) if "namespaces" in other else (),
                 )
             case _:
                 raise record_damaged()
@@ -186,6 +191,12 @@ def _read_leaver(node_id: str, value: object) -> tuple[MemberName, Node]:
             return MemberName(member), read_node(node_id, node)
         case _:
             raise record_damaged()
+
+
+def _read_grants(value: object) -> tuple[tuple[str, MemberName], ...]:
+    if not isinstance(value, dict) or {type(each) for each in value.values()} != {str}:
+        raise record_damaged()
+    return tuple(sorted(value.items()))
 
 
 def _read_admin(name: str, value: CanonicalValue) -> Admin:

@@ -15,7 +15,7 @@ from typing import Final
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """The thresholds for certificates and votes, and the lifetime of a proposal."""
+    """The thresholds for certificates and votes, and whatever else is agreed and no limit."""
 
     certificate_quorum: int = 0
     """The least number of members that must cosign a head; see the function of this name."""
@@ -24,11 +24,13 @@ class Rules:
     remove_member_percent: int = 50
     """The same for removing one."""
     change_rules_percent: int = 66
-    """The same for changing rules or limits."""
+    """The same for changing rules or limits, and for granting namespaces."""
     change_protocol_percent: int = 66
     """The same for a protocol version and the height it begins at."""
     proposal_lifetime_us: int = 604_800_000_000
     """How long after its block time a proposal can be voted on."""
+    require_models: int = 0
+    """1 if a new twin must have a registered model. Twins that exist are not affected."""
 
 
 DEFAULT_RULES: Final = Rules()
@@ -46,6 +48,7 @@ RULE_RANGES: Final[dict[str, tuple[int, int]]] = {
     "change_rules_percent": (50, 99),
     "change_protocol_percent": (50, 99),
     "proposal_lifetime_us": (86_400_000_000, 366 * 86_400_000_000),
+    "require_models": (0, 1),
 }
 
 

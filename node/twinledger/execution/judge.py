@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.kind import Context
 from twinledger.execution.checks import check_chain, check_signers, check_time
 from twinledger.execution.faults import OwnState
@@ -13,7 +14,6 @@ from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Consumed, Fault, Update
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import (
     NOT_CONSUMED,
@@ -39,7 +39,7 @@ class BlockJudge:
     """
 
     def __init__(
-        self, state: OwnState, height: int, time_us: int, chain_id: bytes, limits: Limits
+        self, state: OwnState, height: int, time_us: int, chain_id: bytes, agreed: Consortium
     ) -> None:
         self.draft = Overlay(state)
         self.receipts: list[bytes] = []
@@ -51,7 +51,7 @@ class BlockJudge:
         self._height = height
         self._time_us = time_us
         self._chain_id = chain_id
-        self._limits = limits
+        self._agreed = agreed
         self._used: set[TransactionId] = set()
 
     def execute(self, prepared: Prepared) -> None:
@@ -74,7 +74,7 @@ class BlockJudge:
     ) -> tuple[IdentityRecord, ...]:
         """Runs the checks before the operations. A failure here leaves the id unused."""
         check_chain(transaction, self._chain_id)
-        check_time(transaction, self._time_us, self._limits)
+        check_time(transaction, self._time_us, self._agreed.limits)
         authors = check_signers(transaction, self.draft, self._time_us)
         if prepared_error is not None:
             raise prepared_error  # the result of verifying the signatures
@@ -113,7 +113,7 @@ class BlockJudge:
                 authors = check_signers(transaction, draft, self._time_us)
             context = Context(
                 chain_id=self._chain_id,
-                limits=self._limits,
+                agreed=self._agreed,
                 height=self._height,
                 time_us=self._time_us,
                 transaction_id=transaction.id,

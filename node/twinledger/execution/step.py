@@ -71,12 +71,12 @@ def step(
             members agreed on a protocol version that this program does not implement; also
             anything that the state's reader raises. Nothing in the block can make it raise.
     """
-    limits = limits_of(state)
+    agreed = load_consortium(state)
     height, time_us = parent.height + 1, max(parent.time_us, block.body.time_us)
     refuse_unknown_protocol(state, height, knows)
     own = OwnState(state)
-    judge = BlockJudge(own, height, time_us, chain_id, limits)
-    for transaction in _fitting(block, prepared, limits, chain_id):
+    judge = BlockJudge(own, height, time_us, chain_id, agreed)
+    for transaction in _fitting(block, prepared, agreed.limits, chain_id):
         judge.execute(transaction)
     if block.configuration is not None:
         _record_votes(own, judge, block.configuration, parent, chain_id)

@@ -25,6 +25,7 @@ class Propose(google.protobuf.message.Message):
     REMOVE_MEMBER_FIELD_NUMBER: builtins.int
     CHANGE_RULES_FIELD_NUMBER: builtins.int
     CHANGE_PROTOCOL_FIELD_NUMBER: builtins.int
+    GRANT_NAMESPACES_FIELD_NUMBER: builtins.int
     ground: builtins.bytes
     """The hash of the state that the plan assumes, 32 bytes: docs/formats, "Proposals". The proposal
     is refused if the ledger's current ground differs.
@@ -45,6 +46,10 @@ class Propose(google.protobuf.message.Message):
     def change_protocol(self) -> global___ChangeProtocol:
         """Changes the protocol version."""
 
+    @property
+    def grant_namespaces(self) -> global___GrantNamespaces:
+        """Grants namespaces of models, or takes them back."""
+
     def __init__(
         self,
         *,
@@ -53,10 +58,11 @@ class Propose(google.protobuf.message.Message):
         remove_member: global___RemoveMember | None = ...,
         change_rules: global___ChangeRules | None = ...,
         change_protocol: global___ChangeProtocol | None = ...,
+        grant_namespaces: global___GrantNamespaces | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "remove_member", b"remove_member"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "ground", b"ground", "remove_member", b"remove_member"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["admit_member", "remove_member", "change_rules", "change_protocol"] | None: ...
+    def HasField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "remove_member", b"remove_member"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "ground", b"ground", "remove_member", b"remove_member"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["admit_member", "remove_member", "change_rules", "change_protocol", "grant_namespaces"] | None: ...
 
 global___Propose = Propose
 
@@ -165,6 +171,30 @@ class ChangeProtocol(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["activation_height", b"activation_height", "version", b"version"]) -> None: ...
 
 global___ChangeProtocol = ChangeProtocol
+
+@typing.final
+class GrantNamespaces(google.protobuf.message.Message):
+    """Lets one member register models in namespaces, in place of whoever could before."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    NAMESPACES_FIELD_NUMBER: builtins.int
+    MEMBER_FIELD_NUMBER: builtins.int
+    member: builtins.str
+    """The member's name. Empty: their grants are taken back."""
+    @property
+    def namespaces(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """The namespaces, for example dtmi:com:example; 1 to 128, strictly ascending."""
+
+    def __init__(
+        self,
+        *,
+        namespaces: collections.abc.Iterable[builtins.str] | None = ...,
+        member: builtins.str = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["member", b"member", "namespaces", b"namespaces"]) -> None: ...
+
+global___GrantNamespaces = GrantNamespaces
 
 @typing.final
 class Vote(google.protobuf.message.Message):

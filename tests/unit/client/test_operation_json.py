@@ -12,6 +12,7 @@ from twinledger.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
     ChangeRules,
+    GrantNamespaces,
     RemoveMember,
 )
 from twinledger.ledger.heads.endorsement import KeyEndorsement
@@ -81,6 +82,7 @@ EVERY_KIND = [
     operations.propose(bytes(32), RemoveMember(MemberName("maker"))),
     operations.propose(bytes(32), ChangeRules((("admit_member_percent", 60),), (("x", -1),))),
     operations.propose(bytes(32), ChangeProtocol(2, 99)),
+    operations.propose(bytes(32), GrantNamespaces(("dtmi:com:example",), "maker")),
     operations.vote(7, bytes(32), approve=True),
     operations.withdraw(7),
     operations.update_node("a-1", peer_address="h:1", add_certificate=(b"der", 5)),

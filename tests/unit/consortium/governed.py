@@ -124,9 +124,9 @@ class World:
         if isinstance(operation, endorsable) and operation.endorsement is None:
             operation = replace(operation, endorsement=self.endorsement(name, operation))
         before = dict(self.leaves)
-        limits, unused = load_consortium(self).limits, TransactionId(bytes(32))
+        agreed, unused = load_consortium(self), TransactionId(bytes(32))
         context = Context(
-            self.chain_id, limits, self.height, self.time_us, unused, bytes(16), (author,), 0, 0
+            self.chain_id, agreed, self.height, self.time_us, unused, bytes(16), (author,), 0, 0
         )
         kind_name = "ReplaceNode" if isinstance(operation, BringNode) else type(operation).__name__
         (kind,) = [kind for kind in KINDS.values() if kind.message.__name__ == kind_name]

@@ -286,15 +286,26 @@ class Hostile:
         return Signer(identity, self._keys.get(admin.public_key) or self._key(identity))
 
     def _propose(self, chain: Chain) -> Operation:
-        rules = ("certificate_quorum", "proposal_lifetime_us", "change_rules_percent")
+        rules = (
+            "certificate_quorum",
+            "proposal_lifetime_us",
+            "change_rules_percent",
+            "require_models",
+        )
         limits = ("max_transaction_bytes", "max_block_bytes", "max_properties")
-        number = self._one_of((0, 4, 50, 99, 2**62, -1))
+        number = self._one_of((0, 1, 4, 50, 99, 2**62, -1))
         protocol = governance_pb2.ChangeProtocol(
             version=self._one_of((0, 1, 2, 2**32 - 1)),
             activation_height=self._one_of((0, 10**6, 2**63)),
         )
+        spaces = (["dtmi:com"], ["dtmi:com:example", "dtmi:maker"], ["dtmi:maker"])
+        grant = governance_pb2.GrantNamespaces(
+            namespaces=self._mostly(self._one_of(spaces), ([], ["dtmi:a;1"], ["dtmi:a"] * 2)),
+            member=self._one_of((self._member(), self._member(), "")),
+        )
         change = self._one_of(
             (
+                {"grant_namespaces": grant},
                 removing(self._member()),
                 admitting(self._join_file(chain)),
                 ruling(number, self._one_of(rules)),

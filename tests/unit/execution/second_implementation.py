@@ -214,6 +214,7 @@ RULES: Final = {
     "change_rules_percent": (66, 50, 99),
     "change_protocol_percent": (66, 50, 99),
     "proposal_lifetime_us": (604800000000, 86400000000, 31622400000000),
+    "require_models": (0, 0, 1),
 }
 
 # "Signed files", with the JSON of "Genesis", "Join file", "Statement" and
@@ -511,7 +512,18 @@ def are_valid_times(m: Any) -> bool:
     return bool(begin == end == 0 or (m.role != 1 and begin >= 0 and (end == 0 or end > begin)))
 
 
+NAMESPACE: Final = "dtmi(:[A-Za-z]([A-Za-z0-9_]*[A-Za-z0-9])?)+"
+
+
 def is_proposal(m: Any) -> bool:
+    if m.HasField("grant_namespaces"):
+        spaces, member = [*m.grant_namespaces.namespaces], m.grant_namespaces.member
+        return (
+            1 <= len(spaces) <= 128
+            and spaces == sorted(set(spaces))
+            and all(len(each) <= 128 and matches(NAMESPACE, each) for each in spaces)
+            and (not member or matches(NAME, member))
+        )
     if m.HasField("change_rules"):
         lists = [
             [row.name for row in part] for part in (m.change_rules.rules, m.change_rules.limits)
@@ -917,7 +929,8 @@ class Ledger:
 
     def _execute_transactions(self, transactions: Sequence[bytes]) -> list[bytes]:
         """Executes the transactions of a block and returns their receipts."""
-        limits = get(self.state, "consortium")["limits"]
+        self.agreed: Map = get(self.state, "consortium")
+        limits = self.agreed["limits"]
         receipts, size, all_work, full, new_set = [], 0, 0, False, False
         for index, raw in enumerate(transactions):
             try:
@@ -1038,6 +1051,7 @@ class Transaction:
     ) -> None:
         self.chain_id, self.height, self.time_us = ledger.chain_id, ledger.height, ledger.time_us
         self.state, self.limits, self.index = dict(ledger.state), limits, index
+        self.agreed = ledger.agreed  # the consortium before the block
         self.id, self.body, self.operation = domain("transaction", raw), body, 0
         self.authors: list[Author] = []
         self.new_set = False
@@ -1098,6 +1112,7 @@ class Transaction:
     def create_twin(self, m: Any) -> Event:
         owner = self.authors[0].member
         need(f"twin/{m.twin_id}" not in self.state and self.speaks(owner, 1, 2))
+        need(m.model.startswith("dtmi:") or not self.agreed["rules"]["require_models"])
         record = {
             "model": m.model,
             "owner": owner,
@@ -1424,6 +1439,7 @@ class Transaction:
     def ground(self, consortium: Map) -> bytes:
         first = encode({"version": 1, "activation_height": 0, "before": 1})
         ground = {name: consortium[name] for name in ("epoch", "limits", "rules")}
+        ground["namespaces"] = consortium.get("namespaces", {})
         ground["members"] = sorted(consortium["members"])
         return domain("ground", encode(ground | {"protocol": self.state.get("protocol", first)}))
 
@@ -1438,6 +1454,8 @@ class Transaction:
             value = getattr(getattr(m, kind), field.name)
             rows = kind == "change_rules"
             change[field.name] = {row.name: row.value for row in value} if rows else value
+        if kind == "grant_namespaces":
+            change["namespaces"] = [*change["namespaces"]]
         before = dict(self.state)
         self.take_effect(change, passing=False)
         self.state = before
@@ -1481,7 +1499,8 @@ class Transaction:
     def decide(self, number: int, proposal: Map) -> str:
         """Counts the votes, writes the proposal, and returns its status."""
         consortium, votes = load_consortium(self.state), [*proposal["votes"].values()]
-        percent = consortium["rules"][f"{proposal['change']['kind']}_percent"]
+        kind = proposal["change"]["kind"].replace("grant_namespaces", "change_rules")
+        percent = consortium["rules"][f"{kind}_percent"]
         n = len(consortium["members"])
         if votes.count(True) * 100 > percent * n:
             self.take_effect(proposal["change"], passing=True)
@@ -1505,6 +1524,8 @@ class Transaction:
             need(not passing or all(row["member"] in consortium["members"] for row in leaving))
             self.remove_member(change, consortium)
             need(len(witnesses(consortium)) >= demanded)
+        elif change["kind"] == "grant_namespaces":
+            grant_namespaces(change, consortium)
         else:
             change_rules(change, consortium)
         need(len(witnesses(consortium)) >= max(1, quorum(consortium)))
@@ -1535,6 +1556,19 @@ class Transaction:
         need(change["activation_height"] > self.height >= agreed["activation_height"])
         new = {name: change[name] for name in ("version", "activation_height")}
         self.put("protocol", new | {"before": agreed["version"]})
+
+
+def grant_namespaces(change: Map, consortium: Map) -> None:
+    before, member = consortium.pop("namespaces", {}), change["member"]
+    if member:
+        need(member in consortium["members"])
+        after = before | dict.fromkeys(change["namespaces"], member)
+    else:
+        need(set(change["namespaces"]) <= set(before))
+        after = {name: before[name] for name in before if name not in change["namespaces"]}
+    need(after != before and len(after) <= 128)
+    if after:
+        consortium["namespaces"] = after
 
 
 def change_rules(change: Map, consortium: Map) -> None:

@@ -176,6 +176,11 @@ def removed(chain: Chain) -> bytes:
     return proposing(chain, AdmitMember(join_of("plant", 6000, "plant-2")))
 
 
+def without_model(chain: Chain) -> bytes:
+    passing(chain, ChangeRules((("require_models", 1),)))
+    return chain.sign(create("new"))
+
+
 # What needs the state it meets, or another signer.
 GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.NOT_A_VOTER: lambda chain: chain.sign(withdraw(1), by=[signer("utility/op")]),
@@ -184,6 +189,7 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.PROTOCOL_NOT_LATER: lambda chain: proposing(chain, ChangeProtocol(1, 99)),
     Code.MEMBER_CONFLICT: lambda chain: proposing(chain, AdmitMember(join_of("maker", 5000))),
     Code.MEMBER_NAME_USED: removed,
+    Code.MODEL_REQUIRED: without_model,
     Code.JOIN_INVALID: lambda chain: proposing(chain, AdmitMember(b"no join file")),
     Code.VOTED_TWICE: lambda chain: chain.sign(vote(1, plan_of(chain, 1), approve=True)),
     Code.PLAN_CHANGED: lambda chain: chain.sign(vote(1, bytes(32), approve=True)),

@@ -37,6 +37,7 @@ from tests.unit.execution.hostile import (
 )
 from tests.unit.execution.second_implementation import Ledger, configuration_of
 from tests.unit.execution.twin_traffic import LIMITS, TwinTraffic, lower_limits, populated
+from tests.unit.ledger.wire import create
 from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.governance.proposals import count as proposal_count
@@ -46,7 +47,7 @@ from twinledger.execution.results import Execution
 from twinledger.execution.step import genesis_block
 from twinledger.ledger.block import BlockBody, encode_body
 from twinledger.ledger.roles import Role
-from twinledger.v1.governance_pb2 import Propose, UpdateNode
+from twinledger.v1.governance_pb2 import GrantNamespaces, Propose, UpdateNode
 from twinledger.v1.operation_pb2 import Operation
 
 NARROW: Final = replace(
@@ -219,3 +220,15 @@ def test_both_implementations_derive_the_same_headers(
         counted += run(copied(first), seed)
     print(dict(counted))
     assert counted["COMMITTED"] * 50 > counted.total()
+
+
+def test_both_grant_move_and_take_back_namespaces_and_require_models_alike():
+    chain = Both()
+    grants = [(["dtmi:a", "dtmi:b"], "maker"), (["dtmi:a"], "utility"), (["dtmi:a", "dtmi:b"], "")]
+    changes = [{"grant_namespaces": GrantNamespaces(namespaces=n, member=m)} for n, m in grants]
+    for number, change in enumerate([*changes, ruling(1, "require_models")], start=1):
+        chain.submit(Operation(propose=Propose(ground=ground(chain), **change)))
+        deciding = chain.sign(voting(chain, number, approve=True), by=[signer("maker/admin")])
+        judgements = chain.append(deciding, chain.sign(create(f"twin-{number}")))
+        assert all(each.committed for each in judgements)
+    assert chain.outcome(create("late")) == "MODEL_REQUIRED"

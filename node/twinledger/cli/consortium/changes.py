@@ -8,6 +8,7 @@ import click
 
 from twinledger.cli.consortium.rendering import (
     basis_json,
+    namespace_warnings,
     plan_json,
     print_basis,
     print_plan,
@@ -21,22 +22,29 @@ from twinledger.cli.shell.output import print_json
 from twinledger.client import Ledger, TransactionReceipt
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client.wire import request
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
     ChangeRules,
+    GrantNamespaces,
     RemoveMember,
 )
+from twinledger.consortium.operations.governance import read_grant
 from twinledger.consortium.rules import RULE_RANGES
+from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import MemberName
 from twinledger.maintenance.joining import read_join_file
 from twinledger.maintenance.removals import answering_nodes, check_removal
+from twinledger.v1 import governance_pb2
 
 Act = Callable[[Change, bool, Connection], None]
+
+_NAMESPACES = click.argument("namespaces", nargs=-1, required=True, metavar="NAMESPACE...")
 
 
 def changes(name: str, act: Act, description: str) -> click.Group:
@@ -44,7 +52,7 @@ def changes(name: str, act: Act, description: str) -> click.Group:
     group = ExampledGroup(
         name, help=description, example=f"twinledger consortium {name} admit join.json --devnet D"
     )
-    for command in (_admit, _remove, _rules, _protocol):
+    for command in (_admit, _remove, _rules, _protocol, _grant, _revoke):
         group.add_command(command(name, act))
     return group
 
@@ -90,6 +98,36 @@ def _protocol(group: str, act: Act) -> click.Command:
     return _command(with_both, f"twinledger consortium {group} protocol 2 100000 --devnet D")
 
 
+def _grant(group: str, act: Act) -> click.Command:
+    def grant_namespace(
+        namespaces: tuple[str, ...], member: str, as_json: bool, connection: Connection
+    ) -> None:
+        """Lets a member register models whose ids begin with a namespace.
+
+        Whoever could do so before no longer can. Registered models stay as they are.
+        """
+        act(_granted(namespaces, names.member(member)), as_json, connection)
+
+    example = f"twinledger consortium {group} grant-namespace dtmi:com:example maker --devnet D"
+    return _command(_NAMESPACES(click.argument("member")(grant_namespace)), example)
+
+
+def _revoke(group: str, act: Act) -> click.Command:
+    def revoke_namespace(
+        namespaces: tuple[str, ...], as_json: bool, connection: Connection
+    ) -> None:
+        """Takes back the grant of a namespace. Registered models stay as they are."""
+        act(_granted(namespaces, ""), as_json, connection)
+
+    example = f"twinledger consortium {group} revoke-namespace dtmi:com:example --devnet D"
+    return _command(_NAMESPACES(revoke_namespace), example)
+
+
+def _granted(namespaces: tuple[str, ...], member: str) -> GrantNamespaces:
+    fields = {"namespaces": sorted(set(namespaces)), "member": member}
+    return read_grant(request(governance_pb2.GrantNamespaces, **fields))
+
+
 def _command(function: Callable[..., Any], example: str) -> click.Command:
     decorated = json_option(connection_options(function))
     return click.command(cls=ExampledCommand, example=example)(decorated)
@@ -102,9 +140,9 @@ def _changed(numbers: tuple[str, ...]) -> ChangeRules:
         name, _, number = text.partition("=")
         into = rules if name in RULE_RANGES else limits
         if name not in RULE_RANGES.keys() | RANGES.keys() or not number.isdecimal():
-            names = ", ".join((*RULE_RANGES, *RANGES))
+            known = ", ".join((*RULE_RANGES, *RANGES))
             raise LedgerError(
-                Code.BAD_REQUEST, f"{text!r} is not NAME=NUMBER; the names are {names}"
+                Code.BAD_REQUEST, f"{text!r} is not NAME=NUMBER; the names are {known}"
             )
         into[name] = int(number)
     return ChangeRules(tuple(sorted(rules.items())), tuple(sorted(limits.items())))
@@ -134,7 +172,8 @@ def propose(change: Change, as_json: bool, connection: Connection) -> None:
         if not as_json:
             print_basis(now)
         await check_removal(ledger, planned)
-        for warning in quorum_warnings(planned, await answering_nodes(ledger)):
+        answering = await answering_nodes(ledger)
+        for warning in (*namespace_warnings(planned), *quorum_warnings(planned, answering)):
             click.echo(f"Warning: {warning}", err=True)
         return await ledger.submit(propose_operation(planned.ground, planned.change))
 

@@ -121,7 +121,8 @@ def show(as_json: bool, connection: Connection) -> None:
     current = now.consortium
     if as_json:
         about = {"chain_id": chain_id, "name": current.name, "height": now.height}
-        print_json({**about, "members": current.members, "basis": basis_json(now)})
+        agreed = {"members": current.members, "namespaces": dict(current.namespaces)}
+        print_json({**about, **agreed, "basis": basis_json(now)})
         return
     print_basis(now)
     click.echo(f"{current.name}, chain {chain_id.hex()}, at height {now.height}")
@@ -129,6 +130,9 @@ def show(as_json: bool, connection: Connection) -> None:
         ("MEMBER", "NODE", "PEER ADDRESS", "CLIENT ADDRESS", "VOTER", "CERTIFICATE UNTIL"),
         [row for member in current.members for row in _rows(member)],
     )
+    if current.namespaces:
+        click.echo()
+        print_table(("NAMESPACE OF MODELS", "GRANTED TO"), current.namespaces)
     for member in current.members:
         for node in member.nodes:
             if node.disqualified:

@@ -12,11 +12,17 @@ from twinledger.client import TransactionReceipt
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governance.changes import AdmitMember, Change, ChangeProtocol
+from twinledger.consortium.governance.changes import (
+    AdmitMember,
+    Change,
+    ChangeProtocol,
+    GrantNamespaces,
+)
 from twinledger.consortium.governance.plan import Plan, Quorums, change_value
 from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import Consortium
+from twinledger.consortium.namespaces import holder_of
 from twinledger.consortium.rules import default_quorum
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import record_to_json
@@ -66,6 +72,8 @@ def change_json(change: Change) -> dict[str, Any]:
         member = JoinFile.parse(change.join_file).member
         (node,) = member.nodes
         return {"kind": "admit_member", "member": member.name, "node": node.node_id}
+    if isinstance(change, GrantNamespaces) and not change.member:
+        return {"kind": "revoke_namespaces", "namespaces": list(change.namespaces)}
     return dict(change_value(change))
 
 
@@ -78,8 +86,13 @@ def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
         "approvals_needed": _approvals(planned),
         "before": _side_json(planned.before, answering),
         "after": _side_json(planned.after, answering),
-        "warnings": [*plan_warnings(planned.change), *quorum_warnings(planned, answering)],
+        "warnings": _warnings(planned, answering),
     }
+
+
+def _warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
+    warnings = [*plan_warnings(planned.change), *namespace_warnings(planned)]
+    return [*warnings, *quorum_warnings(planned, answering)]
 
 
 def _approvals(planned: Plan) -> int:
@@ -98,6 +111,7 @@ def _side_json(consortium: Consortium, answering: Collection[NodeId]) -> dict[st
         "single_failures_that_stop_certifying": list(quorums.stop_certifying(answering)),
         "rules": asdict(consortium.rules),
         "limits": asdict(consortium.limits),
+        "namespaces": dict(consortium.namespaces),
     }
 
 
@@ -111,13 +125,13 @@ def print_plan(planned: Plan, answering: Collection[NodeId]) -> None:
             ("approvals needed", f"{_approvals(planned)} of {len(planned.before.members)} members"),
         ]
     )
-    for warning in (*plan_warnings(planned.change), *quorum_warnings(planned, answering)):
+    for warning in _warnings(planned, answering):
         click.echo(f"Warning: {warning}")
     click.echo()
     rows = [
         (name.replace("_", " "), _text(before[name]), _text(after[name]))
         for name in before
-        if name not in {"rules", "limits"}
+        if name not in {"rules", "limits", "namespaces"}
     ]
     numbers = [
         (name, str(value), str(after[part][name]))
@@ -125,7 +139,42 @@ def print_plan(planned: Plan, answering: Collection[NodeId]) -> None:
         for name, value in before[part].items()
         if value != after[part][name]
     ]
-    print_table(("", "BEFORE", "AFTER"), [*rows, *numbers])
+    print_table(("", "BEFORE", "AFTER"), [*rows, *numbers, *_holders(planned)])
+
+
+def _holders(planned: Plan) -> list[tuple[str, str, str]]:
+    """Returns each namespace of a grant with its holders before and after."""
+    if not isinstance(planned.change, GrantNamespaces):
+        return []
+    return [
+        (each, _holder(planned.before, each), _holder(planned.after, each))
+        for each in planned.change.namespaces
+    ]
+
+
+def _holder(consortium: Consortium, namespace: str) -> str:
+    return holder_of(consortium, namespace)[1] or "nobody"
+
+
+def namespace_warnings(planned: Plan) -> list[str]:
+    """Returns warnings if a change takes ids from a member, or gives more or less than it seems."""
+    warnings = [
+        f"{before} could no longer register models under {namespace}."
+        for namespace, before, after in _holders(planned)
+        if before != after and holder_of(planned.before, namespace)[1]
+    ]
+    if isinstance(planned.change, GrantNamespaces):
+        member, granted = planned.change.member, planned.change.namespaces
+    elif planned.newcomer:
+        member, granted = planned.newcomer.name, (f"dtmi:{planned.newcomer.name}",)
+    else:
+        return warnings
+    return warnings + [
+        f"{member} gets {outer}, but {inner} stays with {holder}."
+        for outer in granted
+        for inner, holder in planned.after.namespaces
+        if member not in ("", holder) and f"{inner}:".startswith(f"{outer}:")
+    ]
 
 
 def _text(value: Any) -> str:
@@ -203,7 +252,7 @@ def replacement_warnings(
 def _value_text(value: Any) -> str:
     if isinstance(value, dict):
         return " ".join(f"{name}={number}" for name, number in value.items()) or "-"
-    return str(value)
+    return " ".join(value) if isinstance(value, list) else str(value)
 
 
 def _status_text(proposal: Proposal, ground: bytes | None, time_us: int) -> str:

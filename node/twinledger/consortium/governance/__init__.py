@@ -1,4 +1,4 @@
-"""Changes that need a vote of the members: members, rules, limits and the protocol version.
+"""Changes that need a vote of the members: members, rules, limits, namespaces, the protocol.
 
 This package holds their values and records. It never counts a vote or applies a change to the
 state; ``consortium.operations.governance`` does.

@@ -38,5 +38,13 @@ class ChangeProtocol:
     activation_height: int
 
 
-Change: TypeAlias = AdmitMember | RemoveMember | ChangeRules | ChangeProtocol
+@dataclass(frozen=True, slots=True)
+class GrantNamespaces:
+    """Lets a member register models in namespaces; an empty name takes their grants back."""
+
+    namespaces: tuple[str, ...]
+    member: str
+
+
+Change: TypeAlias = AdmitMember | RemoveMember | ChangeRules | ChangeProtocol | GrantNamespaces
 """Any change that needs a proposal."""

@@ -17,10 +17,12 @@ from twinledger.consortium.governance.changes import (
     Change,
     ChangeProtocol,
     ChangeRules,
+    GrantNamespaces,
     RemoveMember,
 )
 from twinledger.consortium.governance.protocol import Protocol
 from twinledger.consortium.members import Consortium, Member
+from twinledger.consortium.namespaces import GRANTS_MAX
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.rules import (
     MEMBERS_MAX,
@@ -33,6 +35,7 @@ from twinledger.ledger import domains
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES, limits_fault
+from twinledger.ledger.names import MemberName
 from twinledger.ledger.untrusted import excerpt
 
 
@@ -153,7 +156,7 @@ def _only_in(one: Consortium, other: Consortium) -> Member | None:
 
 
 def ground_of(consortium: Consortium, protocol: Protocol) -> bytes:
-    """Returns the ground: the hash of the members' names and the rules by which they decide.
+    """Returns the ground: the hash of the members' names and of all that they have agreed on.
 
     Admins and nodes are not part of it. A member changes those alone, and could otherwise
     invalidate every proposal that it dislikes.
@@ -163,6 +166,7 @@ def ground_of(consortium: Consortium, protocol: Protocol) -> bytes:
         "members": [member.name for member in consortium.members],
         "limits": asdict(consortium.limits),
         "rules": asdict(consortium.rules),
+        "namespaces": dict(consortium.namespaces),
         "protocol": protocol.encode(),
     }
     return domains.domain_hash(domains.GROUND, encode(ground))
@@ -180,7 +184,7 @@ def percent_of(rules: Rules, change: Change) -> int:
             return rules.admit_member_percent
         case RemoveMember():
             return rules.remove_member_percent
-        case ChangeRules():
+        case ChangeRules() | GrantNamespaces():
             return rules.change_rules_percent
         case ChangeProtocol():
             return rules.change_protocol_percent
@@ -201,9 +205,13 @@ def change_value(change: Change) -> dict[str, CanonicalValue]:
                 "version": version,
                 "activation_height": activation_height,
             }
+        case GrantNamespaces(namespaces, member):
+            return {"kind": "grant_namespaces", "namespaces": list(namespaces), "member": member}
 
 
-def _after(before: Consortium, change: AdmitMember | RemoveMember | ChangeRules) -> Consortium:
+def _after(
+    before: Consortium, change: AdmitMember | RemoveMember | ChangeRules | GrantNamespaces
+) -> Consortium:
     match change:
         case AdmitMember(join_file):
             after = _admitted(before, JoinFile.parse(join_file).member)
@@ -220,6 +228,8 @@ def _after(before: Consortium, change: AdmitMember | RemoveMember | ChangeRules)
             )
             if fault := limits_fault(after.limits):
                 raise LedgerError(Code.BAD_PROPOSAL, fault)
+        case GrantNamespaces(namespaces, member):
+            after = _granted(before, namespaces, MemberName(member))
     check_quorum(after)
     if isinstance(change, RemoveMember):
         check_certified_without(before, change.member)
@@ -234,6 +244,21 @@ def _admitted(before: Consortium, member: Member) -> Consortium:
         raise LedgerError(Code.MEMBER_CONFLICT, f"a consortium has at most {MEMBERS_MAX} members")
     check_distinct(members)
     return replace(before, members=tuple(sorted(members, key=lambda each: each.name)))
+
+
+def _granted(before: Consortium, namespaces: Iterable[str], member: MemberName) -> Consortium:
+    if member and before.member(member) is None:
+        raise LedgerError(Code.MEMBER_NOT_FOUND, member)
+    grants = dict(before.namespaces)
+    for namespace in namespaces:
+        if member:
+            grants[namespace] = member
+        elif grants.pop(namespace, None) is None:
+            raise LedgerError(Code.NO_CHANGE, f"no vote has granted {namespace}")
+    if len(grants) > GRANTS_MAX:
+        detail = f"at most {GRANTS_MAX} namespaces can be granted; take some back first"
+        raise LedgerError(Code.BAD_PROPOSAL, detail)
+    return replace(before, namespaces=tuple(sorted(grants.items())))
 
 
 def _numbers(

@@ -11,6 +11,7 @@ from twinledger.consortium.governance.changes import (
     Change,
     ChangeProtocol,
     ChangeRules,
+    GrantNamespaces,
     RemoveMember,
 )
 from twinledger.consortium.governance.plan import change_value, plan_hash
@@ -129,6 +130,8 @@ def _read_change(value: dict[str, CanonicalValue]) -> Change:
             return ChangeRules(_numbers(rules), _numbers(limits))
         case {"kind": "change_protocol", "version": int(version), "activation_height": int(height)}:
             return ChangeProtocol(version, height)
+        case {"kind": "grant_namespaces", "namespaces": list(namespaces), "member": str(member)}:
+            return GrantNamespaces(tuple(map(str, namespaces)), member)
         case _:
             raise _damaged()
 

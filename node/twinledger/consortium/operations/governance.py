@@ -18,6 +18,7 @@ from twinledger.consortium.governance.changes import (
     Change,
     ChangeProtocol,
     ChangeRules,
+    GrantNamespaces,
     RemoveMember,
 )
 from twinledger.consortium.governance.plan import Plan, ground_of, percent_of, plan
@@ -31,6 +32,7 @@ from twinledger.consortium.governance.proposals import (
 from twinledger.consortium.governance.protocol import PROTOCOL_KEY, load_protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
+from twinledger.consortium.namespaces import GRANTS_MAX, is_namespace
 from twinledger.consortium.operations.kind import (
     HASH_SIZE,
     Context,
@@ -48,6 +50,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
+from twinledger.ledger.untrusted import excerpt
 from twinledger.v1 import governance_pb2
 
 _EVENTS = {
@@ -173,7 +176,8 @@ def _load_open(state: StateDraft, number: int) -> Proposal:
 
 def _check_ground(state: StateDraft, consortium: Consortium, ground: bytes) -> None:
     if ground != ground_of(consortium, load_protocol(state)):
-        raise LedgerError(Code.GROUND_MOVED, "its members, rules, limits or protocol differ now")
+        detail = "its members, rules, limits, namespaces or protocol differ now"
+        raise LedgerError(Code.GROUND_MOVED, detail)
 
 
 def _plan(state: StateDraft, proposal: Proposal, context: Context) -> Plan:
@@ -252,11 +256,26 @@ def _read_protocol(message: governance_pb2.ChangeProtocol) -> ChangeProtocol:
     return ChangeProtocol(message.version, _signed_int(message.activation_height))
 
 
+def read_grant(message: governance_pb2.GrantNamespaces) -> GrantNamespaces:
+    """Makes the checks of a grant that need no state, or raises BAD_PROPOSAL or BAD_MEMBER."""
+    if not 1 <= len(message.namespaces) <= GRANTS_MAX:
+        raise _bad_proposal(f"it names 1 to {GRANTS_MAX} namespaces")
+    for each in message.namespaces:
+        if not is_namespace(each):
+            form = "the start of a model's id, without a version, such as dtmi:com:example"
+            raise _bad_proposal(f"{excerpt(each)} is not a namespace: {form}")
+    if any(one >= other for one, other in pairwise(message.namespaces)):
+        raise _bad_proposal("the namespaces are not strictly ascending")
+    member = message.member and names.member(message.member)
+    return GrantNamespaces(tuple(message.namespaces), member)
+
+
 _CHANGES: Final[dict[str, Callable[[Any], Change]]] = {
     "admit_member": _read_admit,
     "remove_member": _read_remove,
     "change_rules": _read_rules,
     "change_protocol": _read_protocol,
+    "grant_namespaces": read_grant,
 }
 
 

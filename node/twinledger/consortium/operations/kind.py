@@ -62,7 +62,8 @@ class Context(NamedTuple):
 
     Attributes:
         chain_id: The chain, 32 bytes.
-        limits: The limits under which the block is executed.
+        agreed: The consortium before the block. Its limits, `require_models` and namespaces apply
+            to the whole block, so no operation pays for reading that large record.
         height: The block's height.
         time_us: The block time.
         transaction_id: The id of the operation's transaction.
@@ -76,7 +77,7 @@ class Context(NamedTuple):
     """
 
     chain_id: bytes
-    limits: Limits
+    agreed: Consortium
     height: int
     time_us: int
     transaction_id: TransactionId
@@ -85,6 +86,11 @@ class Context(NamedTuple):
     transaction_index: int
     operation_index: int
     replayed: bool = False
+
+    @property
+    def limits(self) -> Limits:
+        """The limits under which the block is executed."""
+        return self.agreed.limits
 
     @property
     def first_member(self) -> MemberName:

@@ -87,13 +87,19 @@ class Step(Enum):
     def command(self, **values: object) -> str:
         """Returns the command, quoted for a shell; `node="a"` fills in the placeholder NODE.
 
+        A list fills its placeholder with several arguments.
+
         Raises:
             KeyError: the step has no such placeholder.
         """
-        texts = {name.upper(): _text(value) for name, value in values.items()}
+        texts = {
+            name.upper(): [*map(_text, value if isinstance(value, list) else [value])]
+            for name, value in values.items()
+        }
         if unknown := texts.keys() - self.placeholders:
             raise KeyError(f"{self.name} has no placeholder {', '.join(sorted(unknown))}")
-        return shlex.join([PROGRAM, *(texts.get(word, word) for word in self.value.split())])
+        words = [text for word in self.value.split() for text in texts.get(word, [word])]
+        return shlex.join([PROGRAM, *words])
 
     def inline(self, **values: object) -> str:
         """Returns the command in backticks, which mark its ends within a sentence."""

@@ -243,6 +243,13 @@ def _new_rules(change: governance_pb2.ChangeRules) -> str:
     return listing(f"{name(each.name)} be set to {each.value}" for each in settings)
 
 
+def _grant(change: governance_pb2.GrantNamespaces) -> str:
+    right = f"the right to register models under {names(change.namespaces)}"
+    if change.member:
+        return f"{right} be given to the company {name(change.member)}"
+    return f"{right} be taken back"
+
+
 def _vote(message: governance_pb2.Vote) -> Actions:
     # However many authors signed, only the first admin's member votes.
     side = "for" if message.approve else "against"
@@ -284,6 +291,7 @@ PROPOSALS: Final[dict[str, Callable[[Any], str]]] = {
     "change_protocol": lambda change: (
         f"protocol version {change.version} apply from block {change.activation_height} on"
     ),
+    "grant_namespaces": _grant,
 }
 """The words for each proposed change, by its field in ``Propose.change``."""
 

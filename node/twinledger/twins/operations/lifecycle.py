@@ -89,13 +89,16 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     """Creates a twin, owned by the first author's member.
 
     Raises:
-        LedgerError: ACCESS_DENIED, TWIN_EXISTS, PATH_CONFLICT or TOO_MANY_PROPERTIES.
+        LedgerError: ACCESS_DENIED, TWIN_EXISTS, MODEL_REQUIRED, PATH_CONFLICT or
+            TOO_MANY_PROPERTIES.
     """
     owner = context.first_member
     twin_id = operation.twin_id
     require_keeper(context, owner, f"creating {twin_id}")
     if find_twin(state, twin_id) is not None:
         raise LedgerError(Code.TWIN_EXISTS, twin_id)
+    if context.agreed.rules.require_models and not operation.model.startswith("dtmi:"):
+        raise LedgerError(Code.MODEL_REQUIRED, f"{twin_id} names none")
     unborn = TwinRecord(
         twin_id=twin_id,
         model=operation.model,

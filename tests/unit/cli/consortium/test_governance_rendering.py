@@ -16,6 +16,7 @@ from twinledger.consortium.governance.changes import (
     Change,
     ChangeProtocol,
     ChangeRules,
+    GrantNamespaces,
     RemoveMember,
 )
 from twinledger.consortium.governance.plan import plan
@@ -51,6 +52,23 @@ def test_an_open_proposal_on_which_no_vote_counts_any_more_is_reported_as_such(
 def test_changed_rules_are_displayed_as_they_are_typed(capsys: pytest.CaptureFixture[str]) -> None:
     print_proposals([proposal(LIFETIME)], GROUND, 1)
     assert "change_rules proposal_lifetime_us=86400000000  maker/admin" in capsys.readouterr().out
+
+
+def test_a_plan_shows_who_holds_namespaces_and_warns_of_what_is_taken_or_excepted(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    world = World.of(3)
+    world.pass_(GrantNamespaces(("dtmi:com:example",), "c"))
+    answering = [node.node_id for _, node in world.consortium.nodes]
+    for change in (GrantNamespaces(("dtmi:b:Pump", "dtmi:com"), "a"), admit("com")):
+        print_plan(plan(world.consortium, GENESIS_PROTOCOL, change, 9), answering)
+    lines = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
+    assert {"dtmi:b:Pump b a", "dtmi:com nobody a"} <= set(lines)
+    assert [line for line in lines if line.startswith("Warning")] == [
+        "Warning: b could no longer register models under dtmi:b:Pump.",
+        "Warning: a gets dtmi:com, but dtmi:com:example stays with c.",
+        "Warning: com gets dtmi:com, but dtmi:com:example stays with c.",
+    ]
 
 
 def test_a_plan_warns_of_risks_to_a_consortium_whose_quorums_are_intact() -> None:
