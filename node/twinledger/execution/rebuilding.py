@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.kind import Context
 from twinledger.execution.overlay import Overlay
 from twinledger.ledger.errors import Code, LedgerError
@@ -28,6 +29,7 @@ from twinledger.v1.operation_pb2 import Operation
 
 _WIDEST_LIMITS: Final = Limits(**{name: greatest for name, (_, greatest) in RANGES.items()})
 """An update met the limits of its day, whatever they were."""
+_LENIENT: Final = Consortium("", (), _WIDEST_LIMITS)
 _OF_ONE_TWIN: Final = (Readers.TWIN_READERS, Readers.TWIN_ADMINISTRATORS, Readers.PATH_READERS)
 _OWN_FIELDS: Final = ("model", "owner", "retired", "successor_id")
 """The fields of a twin's record that an update may change."""
@@ -137,7 +139,7 @@ def _context(update: Update) -> Context:
     origin = update.origin
     return Context(
         chain_id=b"",
-        limits=_WIDEST_LIMITS,
+        agreed=_LENIENT,
         height=origin.height,
         time_us=origin.block_time_us,
         transaction_id=origin.transaction_id,
