@@ -13,13 +13,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.consortium.members import load_consortium
 from twinledger.consortium.storing import DEAD_MEMBERS
 from twinledger.execution.checks import check_signers
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
 from twinledger.execution.overlay import Overlay
 from twinledger.execution.prepare import Prepared, read_transaction
-from twinledger.execution.step import limits_of
 from twinledger.execution.transaction import check_key_proofs
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -51,10 +51,10 @@ def simulate(
         LedgerError: ACCESS_DENIED if the outcome would depend on something that the caller may not
             read; any refusal that a node gives such a transaction before it is in a block.
     """
-    state, limits = _ReadableState(visibility), limits_of(visibility.state)
+    state, agreed = _ReadableState(visibility), load_consortium(visibility.state)
     height, time_us = (visibility.state.applied_height or 0) + 1, visibility.time_us
-    judge = BlockJudge(OwnState(state), height, time_us, chain_id, limits)
-    judge.execute(_prepared(request, visibility, chain_id, limits))
+    judge = BlockJudge(OwnState(state), height, time_us, chain_id, agreed)
+    judge.execute(_prepared(request, visibility, chain_id, agreed.limits))
     for fault in judge.faults:
         logger.error("unexpected error in a simulation, please report it", exc_info=fault.error)
     receipt, refusal = Receipt.decode(judge.receipts[0]), next(iter(judge.refusals), None)
