@@ -15,6 +15,7 @@ from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import Entry
 from twinledger.ledger.catalogue.governance import GOVERNANCE
 from twinledger.ledger.catalogue.identities import IDENTITIES
+from twinledger.ledger.catalogue.models import MODELS
 from twinledger.ledger.catalogue.node import NODE
 from twinledger.ledger.catalogue.proofs import PROOFS
 from twinledger.ledger.catalogue.reading import READING
@@ -27,6 +28,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "The transaction": TRANSACTION,
     "The node that was asked": ADMISSION,
     "Twins": TWINS,
+    "Models": MODELS,
     "Series": SERIES,
     "Identities": IDENTITIES,
     "Governance": GOVERNANCE,
@@ -42,5 +44,7 @@ CATALOGUE: dict[Code, Entry] = {
     code: entry for section in SECTIONS.values() for code, entry in section.items()
 }
 
-REJECTIONS: frozenset[Code] = frozenset([*TRANSACTION, *TWINS, *SERIES, *IDENTITIES, *GOVERNANCE])
+REJECTIONS: frozenset[Code] = frozenset(
+    [*TRANSACTION, *TWINS, *MODELS, *SERIES, *IDENTITIES, *GOVERNANCE]
+)
 """The codes with which execution refuses a transaction because of its content."""

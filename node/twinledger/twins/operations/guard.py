@@ -83,6 +83,12 @@ class Guard(NamedTuple):
         """
         return self.shows(WHOLE_TWIN) or self.shows(path)
 
+    def discreet(self, error: LedgerError, path: str) -> LedgerError:
+        """Returns a refusal at a path; it names the model only to an author who sees the twin."""
+        if error.code is not Code.MODEL_VIOLATION or self.shows_twin(path):
+            return error
+        return LedgerError(error.code, f"{self.part(path)}; only its readers are given the reason")
+
     def part(self, path: str) -> str:
         """Returns a part of the twin for an error: ``reported/flow of pump-7``, or ``pump-7``."""
         return f"{path} of {self.twin.twin_id}" if path else self.twin.twin_id
