@@ -120,11 +120,11 @@ class Content(google.protobuf.message.Message):
 
     NAME_FIELD_NUMBER: builtins.int
     LABELS_FIELD_NUMBER: builtins.int
-    PROPERTY_FIELD_NUMBER: builtins.int
     TELEMETRY_FIELD_NUMBER: builtins.int
     COMMAND_FIELD_NUMBER: builtins.int
     RELATIONSHIP_FIELD_NUMBER: builtins.int
     COMPONENT_FIELD_NUMBER: builtins.int
+    PROPERTY_FIELD_NUMBER: builtins.int
     name: builtins.str
     """Its name."""
     component: builtins.str
@@ -132,10 +132,6 @@ class Content(google.protobuf.message.Message):
     @property
     def labels(self) -> global___Labels:
         """Its display name and description."""
-
-    @property
-    def property(self) -> global___PropertyContent:
-        """A property."""
 
     @property
     def telemetry(self) -> global___Quantity:
@@ -149,20 +145,24 @@ class Content(google.protobuf.message.Message):
     def relationship(self) -> global___RelationshipContent:
         """A relationship."""
 
+    @property
+    def property(self) -> global___PropertyContent:
+        """A property. It stands last because in Python's stubs its name hides the decorator."""
+
     def __init__(
         self,
         *,
         name: builtins.str = ...,
         labels: global___Labels | None = ...,
-        property: global___PropertyContent | None = ...,
         telemetry: global___Quantity | None = ...,
         command: global___CommandContent | None = ...,
         relationship: global___RelationshipContent | None = ...,
         component: builtins.str = ...,
+        property: global___PropertyContent | None = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["command", b"command", "component", b"component", "kind", b"kind", "labels", b"labels", "property", b"property", "relationship", b"relationship", "telemetry", b"telemetry"]) -> builtins.bool: ...
     def ClearField(self, field_name: typing.Literal["command", b"command", "component", b"component", "kind", b"kind", "labels", b"labels", "name", b"name", "property", b"property", "relationship", b"relationship", "telemetry", b"telemetry"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["property", "telemetry", "command", "relationship", "component"] | None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["telemetry", "command", "relationship", "component", "property"] | None: ...
 
 global___Content = Content
 
