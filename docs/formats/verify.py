@@ -652,12 +652,12 @@ TWIN_ID = r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
 # The keys that a twin can have. The absence of any other key is meaningless and would mislead.
 TWIN_KEY = (
     r"(reported|desired)(/[A-Za-z0-9_.-]{1,64}){1,16}"
-    rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}/{TWIN_ID}"
+    rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}(\.[A-Za-z][A-Za-z0-9_]{{0,63}})?/{TWIN_ID}"
 ).encode()
 # How the keys of the state tree begin.
 STATE_KEY = (
     rb"(consortium|configuration|protocol|proposals)\Z|(identity|proposal|recovery|evidence"
-    rb"|endorsement|own-changes|dead-node|dead-key|dead-member|twin|policy)/"
+    rb"|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy)/"
 )
 
 

@@ -97,7 +97,7 @@ def test_a_client_on_the_stubs_alone_creates_and_reads_a_twin(consortium: Consor
     twin = bare_client.read_twin(
         consortium.nodes[2], consortium.caller, "bare-pump", status.receipt.height
     )
-    assert (twin.owner, twin.version, twin.model) == ("utility", 1, "dtmi:example:Pump;1")
+    assert (twin.owner, twin.version, twin.model) == ("utility", 1, "Pump")
     (flow,) = twin.properties
     assert (flow.path, flow.value.double_value) == ("flow", 12.5)
     assert flow.origin.transaction_id == signed.id
@@ -119,7 +119,7 @@ def test_a_client_in_another_language_creates_and_reads_a_twin(
         "id": "node-js-pump",
         "owner": "utility",
         "version": "1",
-        "model": "dtmi:example:Pump;1",
+        "model": "Pump",
     }
     assert result["properties"] == [["flow", 12.5]]
 

@@ -52,7 +52,7 @@ def code(run: Run, *arguments: object) -> str:
 
 
 def test_the_life_of_a_twin(run: Run) -> None:
-    json_of(run, "twin", "create", "pump-7", "flow=12.5", "starts=1", "--model", "dtmi:x:Pump;1")
+    json_of(run, "twin", "create", "pump-7", "flow=12.5", "starts=1", "--model", "Pump")
     json_of(run, "twin", "create", "pump-8")
     json_of(run, "twin", "create", "tank-1", 'limits={"low": 0.5, "raw": {"$bytes": "aGk="}}')
     json_of(run, "twin", "set", "pump-7", "flow=13.0", "--increment", "starts=1")

@@ -24,7 +24,7 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.v1 import access_pb2, governance_pb2, operation_pb2, value_pb2
+from twinledger.v1 import access_pb2, governance_pb2, model_pb2, operation_pb2, value_pb2
 
 Operation: TypeAlias = operation_pb2.Operation
 Change: TypeAlias = operation_pb2.PropertyChange
@@ -97,7 +97,7 @@ def create_twin(
     Args:
         twin_id: Its id.
         changes: Changes from `set_property`; they apply after `set` and `desired`.
-        model: The kind of thing it represents.
+        model: A registered model (``dtmi:...``), which every write must fit, or a free label.
         set: Its reported properties, by path.
         desired: Its desired properties, by path.
         observed_at: When the values were observed.
@@ -186,6 +186,12 @@ def unrelate(
             observed_at_us=_optional_us(observed_at),
         )
     )
+
+
+@checked
+def register_model(model: model_pb2.Model) -> Operation:
+    """Registers a model for ever, after its parents and the models of its components."""
+    return Operation(register_model=model_pb2.RegisterModel(model=model))
 
 
 @checked

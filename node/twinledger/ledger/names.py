@@ -26,7 +26,8 @@ _NAME = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _IDENTITY = re.compile(r"[A-Za-z0-9._-]{1,64}/[A-Za-z0-9._-]{1,64}")
 _SEGMENT = r"[A-Za-z0-9_.-]{1,64}"
 _PATH = re.compile(rf"{_SEGMENT}(?:/{_SEGMENT})*")
-_RELATIONSHIP = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,63}")
+_RELATIONSHIP = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,63}(?:\.[A-Za-z][A-Za-z0-9_]{0,63})?")
+"""The part before a dot names a component of the twin's model."""
 
 _LABEL = r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?"
 """A label of a host name (RFC 1123, section 2.1). Some resolvers raise on anything else."""

@@ -45,6 +45,7 @@ class EventKind(StrEnum):
     TWIN_TRANSFERRED = "TWIN_TRANSFERRED"
     POLICY_CHANGED = "POLICY_CHANGED"
     SAMPLES_RECORDED = "SAMPLES_RECORDED"
+    MODEL_REGISTERED = "MODEL_REGISTERED"
     IDENTITY_ADMITTED = "IDENTITY_ADMITTED"
     IDENTITY_REVOKED = "IDENTITY_REVOKED"
     KEY_ROTATED = "KEY_ROTATED"
@@ -64,7 +65,7 @@ class Event:
 
     Attributes:
         kind: The kind of effect.
-        subject: The twin, identity, proposal (its number), node or witness that was affected.
+        subject: The twin, model, identity, proposal (its number), node or witness affected.
         version: The twin's new version; 0 for any other subject.
     """
 

@@ -50,6 +50,7 @@ from twinledger.ledger.names import IdentityName, Section, TwinId
 from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
 from twinledger.ledger.untrusted import quoted
 from twinledger.twins import tallies
+from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
 from twinledger.twins.policy import POLICIES, Policy
 from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, SERIES_FORM, TwinRecord
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS, series_leaf_key
@@ -252,6 +253,8 @@ TABLE = KindTable(
     _state_leaf(DEAD_NODES, Readers.NOBODY_ELSE),
     _state_leaf(DEAD_KEYS, Readers.NOBODY_ELSE),
     _state_leaf(DEAD_MEMBERS, Readers.NOBODY_ELSE),
+    _state_leaf(MODELS, Readers.EVERYONE, ModelRecord.decode),
+    StateLeafKind(prefix=COMPILED_MODELS, readers=Readers.EVERYONE, decode=decode_compiled),
     StateLeafKind(
         prefix=TWINS,
         readers=Readers.TWIN_READERS,

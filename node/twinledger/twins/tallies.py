@@ -7,6 +7,7 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
   a path with a count has properties below it;
 * ``relationship/ID``: the outgoing relationships of a twin;
 * ``telemetry/ID``: the series of a twin;
+* ``relationship/ID/NAME``: those of one name, also without a model, since a twin may get one;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 
@@ -16,7 +17,7 @@ from collections.abc import Iterator
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName, TwinId, member_of
-from twinledger.ledger.state import StateDraft
+from twinledger.ledger.state import CountedState, StateDraft
 from twinledger.twins.records import Origin, relationship_origin
 
 _SECTION_DEPTH = 2
@@ -58,6 +59,20 @@ def count_relationship(
     return max(outgoing, state.count(f"incoming/{target_id}/{maker}".encode(), by))
 
 
+def count_named(state: StateDraft, source_id: TwinId, name: str, by: int) -> int:
+    """Adds to the count of a twin's relationships of one name, and returns the sum."""
+    return state.count(_named_key(source_id, name), by)
+
+
+def named_count(state: CountedState, source_id: TwinId, name: str) -> int:
+    """Returns how many relationships of one name a twin has."""
+    return state.tally(_named_key(source_id, name))
+
+
+def _named_key(source_id: TwinId, name: str) -> bytes:
+    return f"relationship/{source_id}/{name}".encode()
+
+
 def maker_of(origin: Origin) -> MemberName:
     """Returns the member that a relationship counts for: that of its first author."""
     return member_of(origin.authors[0])
@@ -65,9 +80,10 @@ def maker_of(origin: Origin) -> MemberName:
 
 def add_relationship(state: StateDraft, key: bytes, raw: bytes) -> None:
     """Counts a relationship, given its key and record in the state."""
-    _, source_id, _, target_id = key.decode().split("/")
+    _, source_id, name, target_id = key.decode().split("/")
     maker = maker_of(relationship_origin(raw))
     count_relationship(state, TwinId(source_id), TwinId(target_id), maker, 1)
+    count_named(state, TwinId(source_id), name, 1)
 
 
 def add_series(state: StateDraft, key: bytes) -> int:

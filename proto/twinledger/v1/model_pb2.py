@@ -25,39 +25,41 @@ _sym_db = _symbol_database.Default()
 from twinledger.v1 import value_pb2 as twinledger_dot_v1_dot_value__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19twinledger/v1/model.proto\x12\rtwinledger.v1\x1a\x19twinledger/v1/value.proto\"\xba\x01\n\x05Model\x12\n\n\x02id\x18\x01 \x01(\t\x12\x14\n\x0c\x64tdl_version\x18\x02 \x01(\r\x12\x0f\n\x07\x65xtends\x18\x03 \x03(\t\x12(\n\x08\x63ontents\x18\x04 \x03(\x0b\x32\x16.twinledger.v1.Content\x12-\n\x07schemas\x18\x05 \x03(\x0b\x32\x1c.twinledger.v1.ComplexSchema\x12%\n\x06labels\x18\x06 \x01(\x0b\x32\x15.twinledger.v1.Labels\"g\n\x06Labels\x12.\n\x0c\x64isplay_name\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.LocalText\x12-\n\x0b\x64\x65scription\x18\x02 \x03(\x0b\x32\x18.twinledger.v1.LocalText\"+\n\tLocalText\x12\x10\n\x08language\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\"\xab\x02\n\x07\x43ontent\x12\x0c\n\x04name\x18\x01 \x01(\t\x12%\n\x06labels\x18\x02 \x01(\x0b\x32\x15.twinledger.v1.Labels\x12,\n\ttelemetry\x18\x04 \x01(\x0b\x32\x17.twinledger.v1.QuantityH\x00\x12\x30\n\x07\x63ommand\x18\x05 \x01(\x0b\x32\x1d.twinledger.v1.CommandContentH\x00\x12:\n\x0crelationship\x18\x06 \x01(\x0b\x32\".twinledger.v1.RelationshipContentH\x00\x12\x13\n\tcomponent\x18\x07 \x01(\tH\x00\x12\x32\n\x08property\x18\x03 \x01(\x0b\x32\x1e.twinledger.v1.PropertyContentH\x00\x42\x06\n\x04kind\"V\n\x08Quantity\x12%\n\x06schema\x18\x01 \x01(\x0b\x32\x15.twinledger.v1.Schema\x12\x15\n\rsemantic_type\x18\x02 \x01(\t\x12\x0c\n\x04unit\x18\x03 \x01(\t\"N\n\x0fPropertyContent\x12)\n\x08quantity\x18\x01 \x01(\x0b\x32\x17.twinledger.v1.Quantity\x12\x10\n\x08writable\x18\x02 \x01(\x08\"_\n\x0e\x43ommandContent\x12%\n\x07request\x18\x01 \x01(\x0b\x32\x14.twinledger.v1.Field\x12&\n\x08response\x18\x02 \x01(\x0b\x32\x14.twinledger.v1.Field\"i\n\x13RelationshipContent\x12\x0e\n\x06target\x18\x01 \x01(\t\x12\x18\n\x10max_multiplicity\x18\x02 \x01(\r\x12(\n\nproperties\x18\x03 \x03(\x0b\x32\x14.twinledger.v1.Field\"g\n\x05\x46ield\x12\x0c\n\x04name\x18\x01 \x01(\t\x12)\n\x08quantity\x18\x02 \x01(\x0b\x32\x17.twinledger.v1.Quantity\x12%\n\x06labels\x18\x03 \x01(\x0b\x32\x15.twinledger.v1.Labels\"7\n\x06Schema\x12\x12\n\x08standard\x18\x01 \x01(\tH\x00\x12\x11\n\x07\x63omplex\x18\x02 \x01(\rH\x00\x42\x06\n\x04kind\"\xc1\x01\n\rComplexSchema\x12&\n\x05\x61rray\x18\x01 \x01(\x0b\x32\x15.twinledger.v1.SchemaH\x00\x12)\n\x04\x65num\x18\x02 \x01(\x0b\x32\x19.twinledger.v1.EnumSchemaH\x00\x12&\n\x03map\x18\x03 \x01(\x0b\x32\x17.twinledger.v1.QuantityH\x00\x12-\n\x06object\x18\x04 \x01(\x0b\x32\x1b.twinledger.v1.ObjectSchemaH\x00\x42\x06\n\x04kind\"6\n\nEnumSchema\x12(\n\x06values\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.EnumValue\"e\n\tEnumValue\x12\x0c\n\x04name\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.twinledger.v1.Value\x12%\n\x06labels\x18\x03 \x01(\x0b\x32\x15.twinledger.v1.Labels\"4\n\x0cObjectSchema\x12$\n\x06\x66ields\x18\x01 \x03(\x0b\x32\x14.twinledger.v1.Fieldb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19twinledger/v1/model.proto\x12\rtwinledger.v1\x1a\x19twinledger/v1/value.proto\"4\n\rRegisterModel\x12#\n\x05model\x18\x01 \x01(\x0b\x32\x14.twinledger.v1.Model\"\xba\x01\n\x05Model\x12\n\n\x02id\x18\x01 \x01(\t\x12\x14\n\x0c\x64tdl_version\x18\x02 \x01(\r\x12\x0f\n\x07\x65xtends\x18\x03 \x03(\t\x12(\n\x08\x63ontents\x18\x04 \x03(\x0b\x32\x16.twinledger.v1.Content\x12-\n\x07schemas\x18\x05 \x03(\x0b\x32\x1c.twinledger.v1.ComplexSchema\x12%\n\x06labels\x18\x06 \x01(\x0b\x32\x15.twinledger.v1.Labels\"g\n\x06Labels\x12.\n\x0c\x64isplay_name\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.LocalText\x12-\n\x0b\x64\x65scription\x18\x02 \x03(\x0b\x32\x18.twinledger.v1.LocalText\"+\n\tLocalText\x12\x10\n\x08language\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\"\xab\x02\n\x07\x43ontent\x12\x0c\n\x04name\x18\x01 \x01(\t\x12%\n\x06labels\x18\x02 \x01(\x0b\x32\x15.twinledger.v1.Labels\x12,\n\ttelemetry\x18\x04 \x01(\x0b\x32\x17.twinledger.v1.QuantityH\x00\x12\x30\n\x07\x63ommand\x18\x05 \x01(\x0b\x32\x1d.twinledger.v1.CommandContentH\x00\x12:\n\x0crelationship\x18\x06 \x01(\x0b\x32\".twinledger.v1.RelationshipContentH\x00\x12\x13\n\tcomponent\x18\x07 \x01(\tH\x00\x12\x32\n\x08property\x18\x03 \x01(\x0b\x32\x1e.twinledger.v1.PropertyContentH\x00\x42\x06\n\x04kind\"V\n\x08Quantity\x12%\n\x06schema\x18\x01 \x01(\x0b\x32\x15.twinledger.v1.Schema\x12\x15\n\rsemantic_type\x18\x02 \x01(\t\x12\x0c\n\x04unit\x18\x03 \x01(\t\"N\n\x0fPropertyContent\x12)\n\x08quantity\x18\x01 \x01(\x0b\x32\x17.twinledger.v1.Quantity\x12\x10\n\x08writable\x18\x02 \x01(\x08\"_\n\x0e\x43ommandContent\x12%\n\x07request\x18\x01 \x01(\x0b\x32\x14.twinledger.v1.Field\x12&\n\x08response\x18\x02 \x01(\x0b\x32\x14.twinledger.v1.Field\"i\n\x13RelationshipContent\x12\x0e\n\x06target\x18\x01 \x01(\t\x12\x18\n\x10max_multiplicity\x18\x02 \x01(\r\x12(\n\nproperties\x18\x03 \x03(\x0b\x32\x14.twinledger.v1.Field\"g\n\x05\x46ield\x12\x0c\n\x04name\x18\x01 \x01(\t\x12)\n\x08quantity\x18\x02 \x01(\x0b\x32\x17.twinledger.v1.Quantity\x12%\n\x06labels\x18\x03 \x01(\x0b\x32\x15.twinledger.v1.Labels\"7\n\x06Schema\x12\x12\n\x08standard\x18\x01 \x01(\tH\x00\x12\x11\n\x07\x63omplex\x18\x02 \x01(\rH\x00\x42\x06\n\x04kind\"\xc1\x01\n\rComplexSchema\x12&\n\x05\x61rray\x18\x01 \x01(\x0b\x32\x15.twinledger.v1.SchemaH\x00\x12)\n\x04\x65num\x18\x02 \x01(\x0b\x32\x19.twinledger.v1.EnumSchemaH\x00\x12&\n\x03map\x18\x03 \x01(\x0b\x32\x17.twinledger.v1.QuantityH\x00\x12-\n\x06object\x18\x04 \x01(\x0b\x32\x1b.twinledger.v1.ObjectSchemaH\x00\x42\x06\n\x04kind\"6\n\nEnumSchema\x12(\n\x06values\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.EnumValue\"e\n\tEnumValue\x12\x0c\n\x04name\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.twinledger.v1.Value\x12%\n\x06labels\x18\x03 \x01(\x0b\x32\x15.twinledger.v1.Labels\"4\n\x0cObjectSchema\x12$\n\x06\x66ields\x18\x01 \x03(\x0b\x32\x14.twinledger.v1.Fieldb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.model_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_MODEL']._serialized_start=72
-  _globals['_MODEL']._serialized_end=258
-  _globals['_LABELS']._serialized_start=260
-  _globals['_LABELS']._serialized_end=363
-  _globals['_LOCALTEXT']._serialized_start=365
-  _globals['_LOCALTEXT']._serialized_end=408
-  _globals['_CONTENT']._serialized_start=411
-  _globals['_CONTENT']._serialized_end=710
-  _globals['_QUANTITY']._serialized_start=712
-  _globals['_QUANTITY']._serialized_end=798
-  _globals['_PROPERTYCONTENT']._serialized_start=800
-  _globals['_PROPERTYCONTENT']._serialized_end=878
-  _globals['_COMMANDCONTENT']._serialized_start=880
-  _globals['_COMMANDCONTENT']._serialized_end=975
-  _globals['_RELATIONSHIPCONTENT']._serialized_start=977
-  _globals['_RELATIONSHIPCONTENT']._serialized_end=1082
-  _globals['_FIELD']._serialized_start=1084
-  _globals['_FIELD']._serialized_end=1187
-  _globals['_SCHEMA']._serialized_start=1189
-  _globals['_SCHEMA']._serialized_end=1244
-  _globals['_COMPLEXSCHEMA']._serialized_start=1247
-  _globals['_COMPLEXSCHEMA']._serialized_end=1440
-  _globals['_ENUMSCHEMA']._serialized_start=1442
-  _globals['_ENUMSCHEMA']._serialized_end=1496
-  _globals['_ENUMVALUE']._serialized_start=1498
-  _globals['_ENUMVALUE']._serialized_end=1599
-  _globals['_OBJECTSCHEMA']._serialized_start=1601
-  _globals['_OBJECTSCHEMA']._serialized_end=1653
+  _globals['_REGISTERMODEL']._serialized_start=71
+  _globals['_REGISTERMODEL']._serialized_end=123
+  _globals['_MODEL']._serialized_start=126
+  _globals['_MODEL']._serialized_end=312
+  _globals['_LABELS']._serialized_start=314
+  _globals['_LABELS']._serialized_end=417
+  _globals['_LOCALTEXT']._serialized_start=419
+  _globals['_LOCALTEXT']._serialized_end=462
+  _globals['_CONTENT']._serialized_start=465
+  _globals['_CONTENT']._serialized_end=764
+  _globals['_QUANTITY']._serialized_start=766
+  _globals['_QUANTITY']._serialized_end=852
+  _globals['_PROPERTYCONTENT']._serialized_start=854
+  _globals['_PROPERTYCONTENT']._serialized_end=932
+  _globals['_COMMANDCONTENT']._serialized_start=934
+  _globals['_COMMANDCONTENT']._serialized_end=1029
+  _globals['_RELATIONSHIPCONTENT']._serialized_start=1031
+  _globals['_RELATIONSHIPCONTENT']._serialized_end=1136
+  _globals['_FIELD']._serialized_start=1138
+  _globals['_FIELD']._serialized_end=1241
+  _globals['_SCHEMA']._serialized_start=1243
+  _globals['_SCHEMA']._serialized_end=1298
+  _globals['_COMPLEXSCHEMA']._serialized_start=1301
+  _globals['_COMPLEXSCHEMA']._serialized_end=1494
+  _globals['_ENUMSCHEMA']._serialized_start=1496
+  _globals['_ENUMSCHEMA']._serialized_end=1550
+  _globals['_ENUMVALUE']._serialized_start=1552
+  _globals['_ENUMVALUE']._serialized_end=1653
+  _globals['_OBJECTSCHEMA']._serialized_start=1655
+  _globals['_OBJECTSCHEMA']._serialized_end=1707
 # @@protoc_insertion_point(module_scope)

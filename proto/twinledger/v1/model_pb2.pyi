@@ -16,6 +16,27 @@ import typing
 DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
 
 @typing.final
+class RegisterModel(google.protobuf.message.Message):
+    """Registers a model for ever. Its parents and the models of its components must be registered."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    MODEL_FIELD_NUMBER: builtins.int
+    @property
+    def model(self) -> global___Model:
+        """The model."""
+
+    def __init__(
+        self,
+        *,
+        model: global___Model | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["model", b"model"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["model", b"model"]) -> None: ...
+
+global___RegisterModel = RegisterModel
+
+@typing.final
 class Model(google.protobuf.message.Message):
     """One DTDL interface, without what it inherits. An interface that was written inside another is a
     Model of its own.

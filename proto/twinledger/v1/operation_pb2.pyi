@@ -12,6 +12,7 @@ import google.protobuf.message
 import sys
 import twinledger.v1.access_pb2
 import twinledger.v1.governance_pb2
+import twinledger.v1.model_pb2
 import twinledger.v1.telemetry_pb2
 import twinledger.v1.value_pb2
 import typing
@@ -90,6 +91,7 @@ class Operation(google.protobuf.message.Message):
     RELATE_FIELD_NUMBER: builtins.int
     UNRELATE_FIELD_NUMBER: builtins.int
     RETIRE_TWIN_FIELD_NUMBER: builtins.int
+    REGISTER_MODEL_FIELD_NUMBER: builtins.int
     RECORD_FIELD_NUMBER: builtins.int
     ADMIT_IDENTITY_FIELD_NUMBER: builtins.int
     REVOKE_IDENTITY_FIELD_NUMBER: builtins.int
@@ -124,6 +126,10 @@ class Operation(google.protobuf.message.Message):
     @property
     def retire_twin(self) -> global___RetireTwin:
         """Retires a twin: it stays readable for ever, but its properties can no longer change."""
+
+    @property
+    def register_model(self) -> twinledger.v1.model_pb2.RegisterModel:
+        """Registers a model."""
 
     @property
     def record(self) -> twinledger.v1.telemetry_pb2.Record:
@@ -193,6 +199,7 @@ class Operation(google.protobuf.message.Message):
         relate: global___Relate | None = ...,
         unrelate: global___Unrelate | None = ...,
         retire_twin: global___RetireTwin | None = ...,
+        register_model: twinledger.v1.model_pb2.RegisterModel | None = ...,
         record: twinledger.v1.telemetry_pb2.Record | None = ...,
         admit_identity: global___AdmitIdentity | None = ...,
         revoke_identity: global___RevokeIdentity | None = ...,
@@ -209,9 +216,9 @@ class Operation(google.protobuf.message.Message):
         delete_sign_off: global___DeleteSignOff | None = ...,
         transfer_twin: global___TransferTwin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "record", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
+    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "record", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
 
 global___Operation = Operation
 
@@ -228,7 +235,9 @@ class CreateTwin(google.protobuf.message.Message):
     twin_id: builtins.str
     """The twin's id: 1 to 128 of A-Z a-z 0-9 . _ : - beginning with a letter or digit."""
     model: builtins.str
-    """What kind of thing this is, for example a DTMI; 0 to 128 printable ASCII characters."""
+    """What kind of thing this is; 0 to 128 printable ASCII characters. A text that begins with dtmi:
+    names a registered model, against which every write is checked. Any other is a free label.
+    """
     observed_at_us: builtins.int
     """When the device or the source system observed it; microseconds since 1970. Absent: not stated."""
     @property
@@ -342,7 +351,9 @@ class Relate(google.protobuf.message.Message):
     source_id: builtins.str
     """The twin the relationship starts from; the author must be allowed to change it."""
     name: builtins.str
-    """The relationship's name: 1 to 64 of A-Z a-z 0-9 _ beginning with a letter."""
+    """The relationship's name: 1 to 64 of A-Z a-z 0-9 _ beginning with a letter. That of a component
+    is two such names with a dot between them: motor.drives.
+    """
     target_id: builtins.str
     """The twin it points to; must exist and not be retired."""
     expected_version: builtins.int

@@ -54,7 +54,7 @@ def sign(body: bytes, seeds: list[bytes]) -> Signed:
 def create_body(chain_id: bytes, identity: str, seed: bytes, twin_id: str) -> bytes:
     """Follows step 1 for a transaction that creates a twin with one property."""
     flow = operation_pb2.PropertyChange(path="flow", set=value_pb2.Value(double_value=12.5))
-    create = operation_pb2.CreateTwin(twin_id=twin_id, model="dtmi:example:Pump;1", changes=[flow])
+    create = operation_pb2.CreateTwin(twin_id=twin_id, model="Pump", changes=[flow])
     public_key = bytes(nacl.signing.SigningKey(seed).verify_key)
     author = transaction_pb2.Author(identity=identity, public_key=public_key, suite=SUITE_ED25519)
     body = transaction_pb2.TransactionBody(

@@ -109,7 +109,7 @@ async function create(protos, address, name, certificate, chain, identity, seed,
   const operation = {
     createTwin: {
       twinId,
-      model: "dtmi:example:Pump;1",
+      model: "Pump",
       changes: [{ path: "flow", set: { doubleValue: 12.5 } }],
     },
   };

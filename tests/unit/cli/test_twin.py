@@ -23,7 +23,7 @@ def test_create_sends_values_as_they_are_meant(talk: Run, node: FakeNode) -> Non
     values = ["flow=12.5", "count=13", "state=on", "on=true", "note=null", 'raw={"$bytes":"aGk="}']
     done = talk(
         *("twin", "create", "pump-7", *values, 'at={"$time_us": 5}', "text=a=b"),
-        *("--model", "dtmi:x:Pump;1", "--desired", "flow=15.0"),
+        *("--model", "Pump", "--desired", "flow=15.0"),
         *("--observed-at", "1970-01-01T00:00:01Z"),
     )
     assert done.exit_code == 0, done.stderr
@@ -38,7 +38,7 @@ def test_create_sends_values_as_they_are_meant(talk: Run, node: FakeNode) -> Non
         "text": "a=b",
     }
     expected = operations.create_twin(
-        "pump-7", set=reported, desired={"flow": 15.0}, model="dtmi:x:Pump;1", observed_at=1_000_000
+        "pump-7", set=reported, desired={"flow": 15.0}, model="Pump", observed_at=1_000_000
     )
     assert sent(node) == expected
 

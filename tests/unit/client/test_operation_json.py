@@ -7,6 +7,7 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, Chain
 from tests.unit.ledger.wire import batch, record
+from tests.unit.twins.models.build import array, enum, model, prop
 from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
 from twinledger.consortium.governance.changes import (
     AdmitMember,
@@ -50,6 +51,9 @@ EVERY_KIND = [
     operations.retire_twin("pump-7", successor="pump-8", expected_version=3),
     record(
         "pump-7", batch("flow", [1, 2], [0.5, -0.0]), batch("n", [3], [-4]), batch("s", [5], ["on"])
+    ),
+    operations.register_model(
+        model("dtmi:maker:Pump;1", prop("modes", array(enum("on", "off"))), extends=["dtmi:a:B;1"])
     ),
     operations.put_rule(
         "pump-7",

@@ -169,7 +169,7 @@ def twin_root(state: State, twin_id: str) -> bytes:
 NAME: Final = "[A-Za-z0-9._-]{1,64}"
 IDENTITY: Final = f"{NAME}/{NAME}"
 TWIN: Final = "[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
-RELATIONSHIP: Final = "[A-Za-z][A-Za-z0-9_]{0,63}"
+RELATIONSHIP: Final = r"[A-Za-z][A-Za-z0-9_]{0,63}(\.[A-Za-z][A-Za-z0-9_]{0,63})?"
 SEGMENT: Final = "[A-Za-z0-9_.-]{1,64}"
 ROLE: Final = "(admin|operator|device|auditor)"
 PARTY: Final = f"member:{NAME}(:{ROLE})?|identity:{IDENTITY}"

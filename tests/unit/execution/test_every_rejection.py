@@ -38,11 +38,13 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
+from tests.unit.twins.models.build import model
 from tests.unit.twins.operations.test_parsing import BAD as BAD_OPERATIONS
 from twinledger.client.operations import (
     admit_identity,
     bring_node,
     propose,
+    register_model,
     replace_node,
     submit_evidence,
     update_node,
@@ -114,6 +116,9 @@ OPERATIONS: dict[Code, Operation] = {
     Code.TOO_MANY_RULES: put_rule("signed", "everyone", Permission.READ),
     Code.MEMBER_NOT_FOUND: transfer("pump", "ghost"),
     Code.ALREADY_OWNER: transfer("pump", "utility"),
+    Code.MODEL_EXISTS: register_model(model("dtmi:utility:Empty;1")),
+    Code.MODEL_NOT_FOUND: create("new", model="dtmi:utility:Ghost;1"),
+    Code.MODEL_VIOLATION: create("new", set_("x", 1), model="dtmi:utility:Empty;1"),
     Code.IDENTITY_NOT_FOUND: revoke("utility/ghost"),
     Code.LAST_ADMIN: revoke("utility/admin"),
     Code.NODE_NOT_FOUND: update_node("ghost-1", peer_address="h:1"),
@@ -294,6 +299,7 @@ def chain(monkeypatch: pytest.MonkeyPatch) -> Chain:
     made = chain.submit(
         create("pump", set_("x", 1)),
         relate("pump", "feeds", "pump"),
+        register_model(model("dtmi:utility:Empty;1")),
         create("old"),
         create("signed"),
         put_sign_off("signed", 1, ["member:maker"], Permission.TRANSFER),

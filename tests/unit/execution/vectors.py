@@ -325,7 +325,7 @@ def disqualification() -> dict[str, Any]:
 
 
 def first_transactions(chain: Chain) -> list[bytes]:
-    tank = create("tank-1", set_("level", 3.5), model="dtmi:example:Tank;1")
+    tank = create("tank-1", set_("level", 3.5), model="Tank")
     pump = create("pump-7", set_("motor/starts", 41), set_("label", "P7"))
     return [
         chain.sign(tank, pump, relate("pump-7", "feeds", "tank-1")),

@@ -22,6 +22,7 @@ GOOD: list[tuple[Callable[[str], str], str]] = [
     (names.identity, "._-/._-"),
     (names.identity, "m" * 64 + "/" + "n" * 64),
     (names.relationship, "feeds"),
+    (names.relationship, "motor.drives"),
     (names.relationship, "A_9" + "x" * 61),
 ]
 BAD: list[tuple[Callable[[str], str], str, Code]] = [
@@ -45,6 +46,8 @@ BAD: list[tuple[Callable[[str], str], str, Code]] = [
     (names.relationship, "", Code.BAD_RELATIONSHIP),
     (names.relationship, "9x", Code.BAD_RELATIONSHIP),
     (names.relationship, "x" * 65, Code.BAD_RELATIONSHIP),
+    (names.relationship, "a.", Code.BAD_RELATIONSHIP),
+    (names.relationship, "a.b.c", Code.BAD_RELATIONSHIP),
     (names.relationship, "a-b", Code.BAD_RELATIONSHIP),
     (names.relationship, "a\n", Code.BAD_RELATIONSHIP),
 ]

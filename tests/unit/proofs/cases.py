@@ -80,7 +80,7 @@ def until_the_second_change() -> World:
     chain.append(
         chain.sign(
             create("tank-1", set_("level", 3.5)),
-            create("pump-7", set_("flow", 12.5), set_("motor/starts", 1), model="dtmi:x:Pump;1"),
+            create("pump-7", set_("flow", 12.5), set_("motor/starts", 1), model="Pump"),
             relate("pump-7", "feeds", "tank-1"),
         ),
         chain.sign(create("valve-1")),

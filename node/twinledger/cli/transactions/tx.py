@@ -42,7 +42,7 @@ echo '{"operation": "update", "twin": "pump-7", "set": {"flow": 13.0}}' |
     twinledger tx submit - --json --devnet D
 
 One transaction a line: an operation, or a list of operations that succeed or fail together.
-  {"operation": "create", "twin": "pump-7", "model": "dtmi:x:Pump;1", "set": {"flow": 12.5}}
+  {"operation": "create", "twin": "pump-7", "model": "Pump", "set": {"flow": 12.5}}
   {"operation": "update", "twin": "pump-7", "set": {"flow": 13.0}, "expected_version": 1}
   [{"operation": "create", "twin": "tank-1"},
    {"operation": "relate", "source": "pump-7", "name": "feeds", "target": "tank-1"}]

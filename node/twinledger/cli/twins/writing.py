@@ -103,14 +103,17 @@ async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list
 @click.command(
     cls=ExampledCommand,
     example="""
-twinledger twin create pump-7 flow=12.5 state=on --model 'dtmi:example:Pump;1'
+twinledger twin create pump-7 flow=12.5 state=on --model Pump
 twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level=5.0
 """,
 )
 @_TWIN
 @_VALUES
 @click.option(
-    "--model", default="", help="What kind of thing it is, for example dtmi:example:Pump;1."
+    "--model",
+    default="",
+    help="What kind of thing it is, as a free label such as Pump, or as a "
+    "registered model such as dtmi:maker:Pump;1, which every write must then fit.",
 )
 @_DESIRED
 @_OBSERVED

@@ -52,7 +52,7 @@ class Element:
     @property
     def model(self) -> str:
         """The model of its twin."""
-        return f"dtmi:twinledger:water:{self.kind};1"
+        return f"water:{self.kind}"
 
 
 @dataclass(frozen=True, slots=True)

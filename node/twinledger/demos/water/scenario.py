@@ -27,7 +27,7 @@ from twinledger.ledger.roles import Role
 MEASURES = "measures"
 """The relationship from a gateway's twin to each element that it reads."""
 
-GATEWAY_MODEL = "dtmi:twinledger:water:Gateway;1"
+GATEWAY_MODEL = "water:Gateway"
 
 DAY_STARTS_US = 1_748_822_400_000_000
 """Midnight of Monday 2 June 2025, UTC: the devices' clock at the first step."""

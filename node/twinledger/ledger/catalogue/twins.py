@@ -33,7 +33,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_MODEL: Entry(
         "The model is not allowed",
-        "Use at most 128 printable ASCII characters, such as dtmi:example:Pump;1.",
+        "Use at most 128 printable ASCII characters, such as Pump or dtmi:maker:Pump;1.",
         INVALID,
     ),
     Code.BAD_CHANGE: Entry(
@@ -96,7 +96,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_RELATIONSHIP: Entry(
         "The relationship's name is not allowed",
-        "Use 1 to 64 characters: letters A-Z and a-z, digits and '_'. Begin with a letter.",
+        "Use 1 to 64 characters: letters A-Z and a-z, digits and '_'. Begin with a letter. The"
+        " relationship of a model's component is named like motor.drives.",
         INVALID,
     ),
     Code.RELATIONSHIP_EXISTS: Entry(

@@ -31,6 +31,7 @@ class Verb(Enum):
     MAKE = "made"
     PROPOSE = "proposed"
     RECORD = "recorded"
+    REGISTER = "registered"
     REMOVE = "removed"
     REPLACE = "replaced"
     REQUIRE = "required"
@@ -303,6 +304,7 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "record": _record,
     "retire_twin": _retire,
     "transfer_twin": _transfer,
+    "register_model": lambda message: [(Verb.REGISTER, f"the model {value(message.model.id)}")],
     "put_access_rule": _put_rule,
     "delete_access_rule": _delete_rule,
     "put_sign_off": _put_sign_off,

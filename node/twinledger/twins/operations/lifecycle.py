@@ -20,6 +20,7 @@ from twinledger.ledger.values import from_wire
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission
 from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
@@ -89,8 +90,8 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     """Creates a twin, owned by the first author's member.
 
     Raises:
-        LedgerError: ACCESS_DENIED, TWIN_EXISTS, MODEL_REQUIRED, PATH_CONFLICT or
-            TOO_MANY_PROPERTIES.
+        LedgerError: ACCESS_DENIED, TWIN_EXISTS, MODEL_REQUIRED, MODEL_NOT_FOUND, MODEL_VIOLATION,
+            PATH_CONFLICT or TOO_MANY_PROPERTIES.
     """
     owner = context.first_member
     twin_id = operation.twin_id
@@ -143,8 +144,8 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW or
-            TOO_MANY_PROPERTIES.
+            VERSION_MISMATCH, PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW,
+            MODEL_VIOLATION or TOO_MANY_PROPERTIES.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
@@ -249,10 +250,12 @@ def _apply_changes(
     """Applies the changes in order and returns by how many the twin's properties grew.
 
     Raises:
-        LedgerError: PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE or INCREMENT_OVERFLOW.
+        LedgerError: PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW or
+            MODEL_VIOLATION.
     """
     twin_id = guard.twin.twin_id
     origin = origin_of_write(context, observed_at_us).encode()
+    model = model_of(state, guard.twin)
     grown = 0
     for change in changes:
         key = state_keys.property_key(twin_id, change.section, change.path)
@@ -264,6 +267,10 @@ def _apply_changes(
             tallies.remove_property(state, key)
             grown -= 1
             continue
+        if model is None:
+            value = _new_value(twin_id, change, previous)
+        else:
+            value = _conforming_value(model, guard, change, previous)
         if previous is None:
             _count_new_property(state, guard, change, key)
             grown += 1
@@ -272,7 +279,7 @@ def _apply_changes(
             context.operation_index,
             state_keys.property_leaf_key(change.section, change.path),
         )
-        state.put(key, encode_property(_new_value(twin_id, change, previous), origin, salt))
+        state.put(key, encode_property(value, origin, salt))
     return grown
 
 
@@ -297,6 +304,19 @@ def _new_value(twin_id: TwinId, change: Change, previous: bytes | None) -> Canon
     if type(value) is int and previous is not None and type(property_number(previous)) is float:
         return numbers.double_if_equal(value)
     return value
+
+
+def _conforming_value(
+    model: CompiledModel, guard: Guard, change: Change, previous: bytes | None
+) -> CanonicalValue:
+    """Returns the value to store. The model, not the previous value, decides what is a double."""
+    try:
+        value_type = model.property_type(change.section, change.path)
+        if change.kind is Action.INCREMENT:
+            return value_type.conform(_sum(guard.twin.twin_id, change, previous))
+        return value_type.conform(change.value)
+    except LedgerError as error:
+        raise guard.discreet(error, change.rule_path) from None
 
 
 def _sum(twin_id: TwinId, change: Change, previous: bytes | None) -> CanonicalValue:

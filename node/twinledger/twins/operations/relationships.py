@@ -15,12 +15,13 @@ from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.access_rules import RELATIONSHIPS, Permission
 from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.models import model_of
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord, encode_relationship, relationship_origin
 from twinledger.twins.state_kinds import RELATIONSHIP
-from twinledger.twins.tallies import count_relationship, maker_of
+from twinledger.twins.tallies import count_named, count_relationship, maker_of
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
 
@@ -47,15 +48,18 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, RELATIONSHIP_EXISTS or TOO_MANY_RELATIONSHIPS.
+            VERSION_MISMATCH, RELATIONSHIP_EXISTS, TOO_MANY_RELATIONSHIPS or MODEL_VIOLATION.
     """
     source = load_active_twin(state, operation.source_id)
-    key = _check_relate(state, source, operation, context)
-    if not context.replayed:
-        load_active_twin(state, operation.target_id)
+    guard = Guard.of(state, source, context)
+    key = _check_relate(guard, operation)
+    target = None if context.replayed else load_active_twin(state, operation.target_id)
     if state.get(key) is not None:
         detail = f"{operation.source_id} already has the {_label(operation)}"
         raise LedgerError(Code.RELATIONSHIP_EXISTS, detail)
+    count = count_named(state, source.twin_id, operation.name, 1)
+    if target is not None:
+        _check_model(state, guard, operation, target, count)
     limit, maker = context.limits.max_relationships, context.first_member
     if count_relationship(state, operation.source_id, operation.target_id, maker, 1) > limit:
         detail = (
@@ -97,7 +101,7 @@ def unrelate(state: StateDraft, operation: Unrelate, context: Context) -> Event:
             RELATIONSHIP_NOT_FOUND.
     """
     source = load_twin(state, operation.source_id)
-    key = _check_relate(state, source, operation, context)
+    key = _check_relate(Guard.of(state, source, context), operation)
     raw = state.get(key)
     if raw is None:
         detail = f"{operation.source_id} has no {_label(operation)}"
@@ -105,6 +109,7 @@ def unrelate(state: StateDraft, operation: Unrelate, context: Context) -> Event:
     state.delete(key)
     maker = maker_of(relationship_origin(raw))
     count_relationship(state, operation.source_id, operation.target_id, maker, -1)
+    count_named(state, source.twin_id, operation.name, -1)
     return store_update(state, source, context, EventKind.UNRELATED)
 
 
@@ -120,13 +125,29 @@ def _read_relationship(
     )
 
 
-def _check_relate(
-    state: StateDraft, source: TwinRecord, operation: Relate | Unrelate, context: Context
-) -> bytes:
+def _check_relate(guard: Guard, operation: Relate | Unrelate) -> bytes:
     """Checks the authors' permission and the source's version; returns the relationship's key."""
-    path = f"{RELATIONSHIPS}/{operation.name}/{operation.target_id}"
-    Guard.of(state, source, context).require(Permission.RELATE, (path,), operation.expected_version)
-    return state_keys.relationship_key(source.twin_id, operation.name, operation.target_id)
+    guard.require(Permission.RELATE, (_rule_path(operation),), operation.expected_version)
+    return state_keys.relationship_key(operation.source_id, operation.name, operation.target_id)
+
+
+def _check_model(
+    state: StateDraft, guard: Guard, operation: Relate, target: TwinRecord, count: int
+) -> None:
+    """Checks a new relationship, the `count`-th of its name, against the source's model."""
+    model = model_of(state, guard.twin)
+    if model is None:
+        return
+    try:
+        rule = model.relationship_rule(operation.name)
+        rule.check_target(target.twin_id, model_of(state, target))
+        rule.check_count(count)
+    except LedgerError as error:
+        raise guard.discreet(error, _rule_path(operation)) from None
+
+
+def _rule_path(operation: Relate | Unrelate) -> str:
+    return f"{RELATIONSHIPS}/{operation.name}/{operation.target_id}"
 
 
 def _label(operation: Relate | Unrelate) -> str:

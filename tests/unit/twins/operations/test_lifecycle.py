@@ -31,10 +31,10 @@ def pump(chain: Chain) -> TwinRecord:
 
 def test_a_new_twin_belongs_to_the_first_authors_member():
     chain = Chain()
-    receipt = chain.submit(create("pump", model="dtmi:example:pump;1"), by=[MAKER, UTILITY])
+    receipt = chain.submit(create("pump", model="pump"), by=[MAKER, UTILITY])
     assert receipt.events == (Event(EventKind.TWIN_CREATED, "pump", 1),)
     twin = pump(chain)
-    assert (twin.model, twin.owner, twin.version) == ("dtmi:example:pump;1", "maker", 1)
+    assert (twin.model, twin.owner, twin.version) == ("pump", "maker", 1)
     assert (twin.retired, twin.successor_id, twin.property_count) == (False, None, 0)
 
 
