@@ -18,7 +18,9 @@ import json
 import re
 import struct
 import sys
+from calendar import monthrange
 from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 
 from nacl.bindings import crypto_sign_open
@@ -651,13 +653,17 @@ def twin_value(leaf):
 TWIN_ID = r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
 # The keys that a twin can have. The absence of any other key is meaningless and would mislead.
 TWIN_KEY = (
-    r"(reported|desired)(/[A-Za-z0-9_.-]{1,64}){1,16}"
+    r"(reported|desired|telemetry)(/[A-Za-z0-9_.-]{1,64}){1,16}"
     rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}(\.[A-Za-z][A-Za-z0-9_]{{0,63}})?/{TWIN_ID}"
 ).encode()
+TOTALS_KEY = (
+    rf"totals/(?P<series>{TWIN_ID}(/[A-Za-z0-9_.-]{{1,64}}){{1,16}})"
+    r"/(?P<period>[0-9]{4}-[0-9]{2}(-[0-9]{2}(T[0-9]{2})?)?)"
+)
 # How the keys of the state tree begin.
 STATE_KEY = (
     rb"(consortium|configuration|protocol|proposals)\Z|(identity|proposal|recovery|evidence"
-    rb"|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy)/"
+    rb"|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy|totals)/"
 )
 
 
@@ -794,6 +800,39 @@ def check_values(claim, head):
         value_hash = None if value is None else domain("state-value", value)
         path = domain("state-path", each["key"])
         check_state(header["state"], path, value_hash, each["proof"], name)
+    totals_of(claim)
+
+
+@reading("PROOF_STATE")
+def totals_of(claim):
+    """Describes a claim's totals, if any. They must be one series' periods, without a gap."""
+    if not any(each["key"].startswith(b"totals/") for each in claim.get("values", ())):
+        return []
+    keys = [re.fullmatch(TOTALS_KEY, each["key"].decode()) for each in claim["values"]]
+    spans = [span_of(key["period"]) for key in keys]
+    need(len({key["series"] for key in keys}) == 1, "PROOF_STATE")
+    need(all(one[1] == other[0] for one, other in zip(spans, spans[1:])), "PROOF_STATE")
+    records = [read_value(each["value"])[0] for each in claim["values"] if each["value"]]
+    numeric, total = [record for record in records if record[2]], 0.0
+    for record in numeric:
+        total += record[5]
+    return [
+        f"totals of {keys[0]['series']} from {keys[0]['period']} through {keys[-1]['period']}",
+        f"count {sum(record[1] for record in records)}",
+        f"min {min((record[3] for record in numeric), default=None)}",
+        f"max {max((record[4] for record in numeric), default=None)}",
+        f"sum {total}",
+    ]
+
+
+def span_of(period):
+    """Returns the beginning and the end of a month, day or hour, in hours since 1970."""
+    year, month, day, hour = [*map(int, re.split("[-T]", period)), None, None][:4]
+    begins = datetime(year, month, 1 if day is None else day, hour or 0, tzinfo=UTC)
+    hours = (begins - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(hours=1)
+    need(hours >= 0, "PROOF_STATE")
+    days = monthrange(year, month)[1] if day is None else 1
+    return hours, hours + (24 * days if hour is None else 1)
 
 
 def check_parts(claim, head):
@@ -946,7 +985,7 @@ def about(raw):
     if "receipt" in claim:
         transaction_id, outcome = read_receipt(claim["receipt"])
         names += [transaction_id.hex(), outcome]
-    return ", ".join([claim["kind"], *names])
+    return ", ".join([claim["kind"], *names, *totals_of(claim)])
 
 
 def read_file(path):

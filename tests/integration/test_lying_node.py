@@ -10,7 +10,7 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import pytest
 from google.protobuf.message import Message
@@ -20,6 +20,7 @@ from tests.integration.rpcs import CLIENT_FILES, methods_of
 from tests.integration.single_node import SingleNode
 from tests.unit.client.fake_node import Refusal
 from tests.unit.ledger.refusals import refused
+from tests.unit.ledger.wire import batch, record
 from twinledger.client import (
     Code,
     Cursor,
@@ -32,8 +33,10 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client import proofs as ask
+from twinledger.proofs.bundle import decode_claim, encode_claim
 from twinledger.queries.trace import Direction
 from twinledger.twins.state_keys import TWINS
+from twinledger.twins.totals import HOUR_US
 from twinledger.v1 import ledger_service_pb2
 
 METHODS = methods_of(CLIENT_FILES)
@@ -116,6 +119,7 @@ PROVEN: dict[str, Read] = {
         ledger.twins.list(prefix="pump", owner="utility")
     ),
     "TwinService.GetHistory": lambda ledger: listed(ledger.twins.history("pump-7")),
+    "TwinService.GetTotals": lambda ledger: ledger.twins.totals("tank-1", "level", 0, 26 * HOUR_US),
     "TwinService.Trace": _traced,
     "TwinService.Watch": watched,
     "TwinService.GetAccess": lambda ledger: _without_height(ledger.access.policy("pump-7")),
@@ -174,6 +178,7 @@ async def fill(ledger: Ledger) -> None:
         op.create_twin("tank-1"),
         op.create_twin("pump-7", set={"flow": 1.0, "on": True}, model="m:1"),
         op.relate("pump-7", "feeds", "tank-1"),
+        record("tank-1", batch("level", [1], [1.5]), batch("level", [24 * HOUR_US], [2.5])),
     )
     for flow in range(3):
         await ledger.twins.update("pump-7", set={"flow": float(flow)})
@@ -319,3 +324,20 @@ def test_the_only_node_cannot_hide_a_twin_from_a_reader_with_full_access(world: 
         asyncio.run(read())
     finally:
         world.liar.refuse = nothing
+
+
+@pytest.mark.parametrize("kept", [slice(1, None), slice(0, 2), slice(0, None, 2)])
+def test_a_node_cannot_leave_a_period_out_of_totals(world: World, kept: slice):
+    """Each value that remains has a valid proof."""
+
+    def fewer(claim: Any) -> Any:
+        return replace(claim, values=claim.values[kept]) if claim.kind == "state" else claim
+
+    def lie(method: str, answer: Any) -> Message:
+        if method == "LedgerService.Prove" and answer.claim:
+            answer.claim = encode_claim(fewer(decode_claim(answer.claim)))
+        return cast("Message", answer)
+
+    assert world.truths["TwinService.GetTotals"].sum == 4.0
+    outcome = asyncio.run(lied_to(world, "TwinService.GetTotals", lie))
+    assert outcome in ("PROOF_INVALID", "PROOF_STATE", "ANSWER_UNPROVEN")

@@ -4,6 +4,7 @@ import json
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
@@ -14,6 +15,7 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import error_json, report
 from twinledger.cli.shell.options import FILE, json_option
 from twinledger.cli.shell.output import print_json
+from twinledger.cli.shell.sample_files import parse_samples
 from twinledger.cli.verify_page import InputFile, Inputs
 from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
@@ -23,6 +25,7 @@ from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
+from twinledger.proofs.checking.totals import check_samples
 from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verify_bundle
 from twinledger.twins import state_kinds
@@ -33,7 +36,11 @@ _FAILURES: Final = {
     Code.PROOF_WRONG_CHAIN: "This file does not come from the ledger whose chain id you gave.",
     Code.PROOF_TRUNCATED: "The companies once signed this, but later restarted the ledger from an"
     " earlier point, without it.",
+    Code.SAMPLES_DIFFER: "The proof is valid, but the file of samples does not agree with it.",
+    Code.NO_HOURLY_TOTALS: "The proof is valid, but it cannot vouch for a file of samples.",
 }
+_OF_VALID_PROOFS: Final = (Code.PROOF_TRUNCATED, Code.SAMPLES_DIFFER, Code.NO_HOURLY_TOTALS)
+"""The failures after which the proof is still evidence: against a recovery, or against samples."""
 _FAILED: Final = "The check failed: a file may be damaged, altered, or not a proof at all."
 _NO_VERDICT: Final = "Do not rely on this file. That does not show that what it claims is false."
 
@@ -45,6 +52,7 @@ twinledger verify pump-7.proof --chain-id 64HEX
 twinledger verify pump-7.proof --chain-id 64HEX --html pump-7.html
 twinledger verify pump-7.proof --trusted-head head.proof --json
 twinledger verify receipt.proof --chain-id 64HEX --recovery recovery.json
+twinledger verify totals.proof --chain-id 64HEX --samples readings.csv
 """,
 )
 @click.argument("file", type=click.File("rb"))
@@ -63,6 +71,12 @@ twinledger verify receipt.proof --chain-id 64HEX --recovery recovery.json
     help="A recovery file: fail with PROOF_TRUNCATED if the recovery discarded the proven block.",
 )
 @click.option(
+    "--samples",
+    type=click.File("rb"),
+    metavar="CSV",
+    help="A file of samples: check it against a proof of hourly totals.",
+)
+@click.option(
     "--html",
     "page",
     type=FILE,
@@ -76,6 +90,7 @@ def verify(
     chain_id: str | None,
     head: BinaryIO | None,
     recovery: BinaryIO | None,
+    samples: BinaryIO | None,
     page: Path | None,
     as_json: bool,
 ) -> None:
@@ -95,6 +110,7 @@ def verify(
         chain_id=None if chain_id is None else _chain_id(chain_id),
         head=None if head is None else _read(head),
         recovery=None if recovery is None else _read(recovery),
+        samples=None if samples is None else InputFile(_name(samples), samples.read()),
     )
     with _reporting_failure(as_json=as_json):
         proven = _check(inputs)
@@ -120,7 +136,11 @@ def _chain_id(text: str) -> bytes:
 
 def _read(file: BinaryIO) -> InputFile:
     # Read one byte past the limit, so that an oversized file is refused without reading it all.
-    return InputFile(str(getattr(file, "name", "-")), file.read(MAX_BYTES + 1))
+    return InputFile(_name(file), file.read(MAX_BYTES + 1))
+
+
+def _name(file: BinaryIO) -> str:
+    return str(getattr(file, "name", "-"))
 
 
 def _check(inputs: Inputs) -> Proven:
@@ -132,7 +152,17 @@ def _check(inputs: Inputs) -> Proven:
     if recovery is not None:
         epoch = verify_recovery(recovery.raw, proven.chain_id)
         check_not_truncated(proven.claim.header.height, proven.certificate, epoch)
-    return proven
+    return proven if inputs.samples is None else _with_samples(proven, inputs.samples)
+
+
+def _with_samples(proven: Proven, file: InputFile) -> Proven:
+    """Checks a file of samples, and returns the result with that fact added."""
+    samples = parse_samples(file.path, file.raw)
+    outside = check_samples(proven.disclosed, samples.times_us, samples.values)
+    fact = {"name": file.label, "sha256": file.sha256, "outside": outside}
+    return replace(
+        proven, claim=replace(proven.claim, facts={**proven.claim.facts, "samples": fact})
+    )
 
 
 @contextmanager
@@ -144,7 +174,7 @@ def _reporting_failure(*, as_json: bool) -> Iterator[None]:
         context = click.get_current_context()
         error = LedgerError(failure.code, legible(failure.detail))  # it may quote the file
         summary = [_FAILURES.get(error.code, _FAILED)]
-        if error.code is not Code.PROOF_TRUNCATED:  # that file is evidence against the recovery
+        if error.code not in _OF_VALID_PROOFS:
             summary.append(_NO_VERDICT)
         if as_json:
             content = {**error_json(error), "proven": False, "summary": summary}
@@ -209,6 +239,10 @@ def _details(proven: Proven) -> Iterator[str]:
             yield from (_leaf_line(twin, leaf) for leaf in twin.get(kind.plural, ()))
     if leaf := facts.get("leaf"):
         yield _leaf_line(facts["twin"], leaf)
+    for period in facts.get("totals", {}).get("periods", ()):
+        figures = {key: period[key] for key in ("count", "min", "max", "sum", "digest")}
+        span = f"From {time_text(period['from_us'])} to {time_text(period['to_us'])}"
+        yield f"{span}: {_json_text(figures) if period['count'] else 'no samples'}"
     for index, operation in enumerate(facts.get("operations", ())):
         yield f"Requested as operation {index}: {_json_text(operation)}"
     for update in facts.get("updates", ()):

@@ -74,12 +74,13 @@ class InputFile:
 
 @dataclass(frozen=True, slots=True)
 class Inputs:
-    """The inputs of a check: the proof, what the reader trusts, and perhaps a recovery."""
+    """The inputs of a check: the proof, what the reader trusts, perhaps a recovery or samples."""
 
     proof: InputFile
     chain_id: bytes | None
     head: InputFile | None
     recovery: InputFile | None
+    samples: InputFile | None = None
 
 
 def render(proven: Proven, inputs: Inputs, details: Sequence[str], now_us: int) -> str:
@@ -150,6 +151,8 @@ def _again(inputs: Inputs) -> str:
         files.append(("Earlier proof", "--trusted-head ", inputs.head))
     if inputs.recovery is not None:
         files.append(("Recovery file", "--recovery ", inputs.recovery))
+    if inputs.samples is not None:
+        files.append(("Samples", "--samples ", inputs.samples))
     rows = [
         (role, f"{_text(name(file.label))}, with the SHA-256<br><code>{file.sha256}</code>")
         for role, _, file in files

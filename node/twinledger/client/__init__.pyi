@@ -70,6 +70,7 @@ from twinledger.twins.access_rules import Permission as Permission
 from twinledger.twins.access_rules import Rule as Rule
 from twinledger.twins.access_rules import SignOff as SignOff
 from twinledger.twins.access_rules import Subject as Subject
+from twinledger.twins.range_totals import Totals as Totals
 from twinledger.twins.records import Action as Action
 from twinledger.twins.records import Origin as Origin
 from twinledger.twins.records import Property as Property

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from twinledger.arguments.checking import checked, checked_methods
-from twinledger.arguments.forms import Count
-from twinledger.client.wire import request
+from twinledger.arguments.forms import Count, Time
+from twinledger.client.wire import microseconds, request
 from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
@@ -22,6 +22,7 @@ from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.verify import trusted_head, verify
+from twinledger.twins.range_totals import covering_keys
 from twinledger.v1 import ledger_service_pb2 as pb
 
 
@@ -73,7 +74,7 @@ def twin(twin_id: str, *, at: int | None = None) -> Question:
 def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
     """Asks for one property or relationship, or its absence; the others stay hidden.
 
-    `key` is `reported/PATH`, `desired/PATH` or `relationship/NAME/TARGET`.
+    `key` is `reported/PATH`, `desired/PATH`, `relationship/NAME/TARGET` or `telemetry/SERIES`.
     """
     return Question("property", {"twin_id": twin_id, "key": key, "height": at})
 
@@ -119,6 +120,19 @@ def block(height: int) -> Question:
 def state(keys: Iterable[bytes], *, at: int | None = None) -> Question:
     """Asks for the values of state keys (docs/formats, "State"), or for their absence."""
     return Question("state", {"keys": sorted(set(keys)), "height": at})
+
+
+@checked
+def totals(twin_id: str, series: str, start: Time, end: Time, *, hourly: bool = False) -> Question:
+    """Asks for the totals of a series from one full hour until before another.
+
+    With `hourly` the proof shows each hour, at most 1,000, and samples can be checked against it.
+
+    Raises:
+        LedgerError: BAD_REQUEST for other bounds.
+    """
+    keys = covering_keys(twin_id, series, microseconds(start), microseconds(end), hourly=hourly)
+    return state([key.encode() for key in keys])
 
 
 @checked

@@ -11,9 +11,11 @@ from twinledger.client.reading.whole_twins import whole_twins
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.sending.sender import Sender
-from twinledger.client.wire import Value
+from twinledger.client.wire import Value, microseconds
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
+from twinledger.twins.range_totals import Totals, check_range
+from twinledger.twins.totals import HOUR_US
 from twinledger.v1 import twin_service_pb2
 
 _PAGE_SIZE = 500
@@ -186,6 +188,40 @@ class Twins:
         )
         return self._reads.history(request)
 
+    async def totals(
+        self,
+        twin_id: str,
+        series: str,
+        start: Time,
+        end: Time,
+        *,
+        timeout_seconds: Seconds | None = None,
+    ) -> Totals:
+        """Returns the totals of a series from one full hour of UTC until before another.
+
+        They are proven, and so is that no period is missing. They outlive the samples' blocks.
+
+        Raises:
+            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; BAD_REQUEST for other bounds.
+        """
+        request = _totals_request(twin_id, series, microseconds(start), microseconds(end))
+        return (await self._reads.totals(request, timeout_seconds))[0]
+
+    async def hourly_totals(
+        self, twin_id: str, series: str, start: Time, end: Time
+    ) -> AsyncGenerator[Totals, None]:
+        """Yields what `totals` returns for each hour of a range, empty hours included.
+
+        Pages of 500 hours are fetched as needed, each at its own height and with one proof.
+        """
+        from_us, to_us, page_us = microseconds(start), microseconds(end), _PAGE_SIZE * HOUR_US
+        check_range(from_us, to_us)
+        for time_us in range(from_us, to_us, page_us):
+            request = _totals_request(twin_id, series, time_us, min(time_us + page_us, to_us))
+            request.hourly = True
+            for hour in await self._reads.totals(request, None):
+                yield hour
+
     async def trace(
         self,
         twin_id: str,
@@ -208,6 +244,15 @@ class Twins:
             max_twins=max_twins,
         )
         return await self._reads.trace(request, timeout_seconds)
+
+
+def _totals_request(
+    twin_id: str, series: str, from_us: int, to_us: int
+) -> twin_service_pb2.GetTotalsRequest:
+    check_range(from_us, to_us)
+    return twin_service_pb2.GetTotalsRequest(
+        twin_id=twin_id, series=series, from_us=from_us, to_us=to_us
+    )
 
 
 def _list_request(

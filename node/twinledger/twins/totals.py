@@ -77,6 +77,11 @@ def periods_at(time_us: int) -> tuple[Period, Period, Period]:
     )
 
 
+def hour_text(time_us: int) -> str:
+    """Returns the beginning of a time's hour as a user may type it: ``2026-12-24T18:00Z``."""
+    return f"{periods_at(time_us)[-1].name}:00Z"
+
+
 class TotalsKey(NamedTuple):
     """The parts of a state key ``totals/ID/SERIES/PERIOD``."""
 

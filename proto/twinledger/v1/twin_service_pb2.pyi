@@ -530,6 +530,127 @@ class GetHistoryResponse(google.protobuf.message.Message):
 global___GetHistoryResponse = GetHistoryResponse
 
 @typing.final
+class GetTotalsRequest(google.protobuf.message.Message):
+    """Asks for the totals of a series."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
+    FROM_US_FIELD_NUMBER: builtins.int
+    TO_US_FIELD_NUMBER: builtins.int
+    HOURLY_FIELD_NUMBER: builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin's id."""
+    series: builtins.str
+    """The series."""
+    from_us: builtins.int
+    """The beginning: a full hour of UTC, in microseconds since 1970."""
+    to_us: builtins.int
+    """The end, which is excluded: a later full hour."""
+    hourly: builtins.bool
+    """Answer for each hour, at most 1,000, instead of for the whole range."""
+    min_height: builtins.int
+    """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        series: builtins.str = ...,
+        from_us: builtins.int = ...,
+        to_us: builtins.int = ...,
+        hourly: builtins.bool = ...,
+        min_height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["from_us", b"from_us", "hourly", b"hourly", "min_height", b"min_height", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id"]) -> None: ...
+
+global___GetTotalsRequest = GetTotalsRequest
+
+@typing.final
+class Totals(google.protobuf.message.Message):
+    """The totals of a series over whole hours, by the times of its samples."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    FROM_US_FIELD_NUMBER: builtins.int
+    TO_US_FIELD_NUMBER: builtins.int
+    COUNT_FIELD_NUMBER: builtins.int
+    NUMBERS_FIELD_NUMBER: builtins.int
+    MIN_FIELD_NUMBER: builtins.int
+    MAX_FIELD_NUMBER: builtins.int
+    SUM_FIELD_NUMBER: builtins.int
+    FIRST_VERSION_FIELD_NUMBER: builtins.int
+    LAST_VERSION_FIELD_NUMBER: builtins.int
+    DIGEST_FIELD_NUMBER: builtins.int
+    from_us: builtins.int
+    """The beginning; microseconds since 1970."""
+    to_us: builtins.int
+    """The end, which is excluded."""
+    count: builtins.int
+    """The number of samples."""
+    numbers: builtins.int
+    """How many of them are numbers. The mean is the sum divided by this."""
+    sum: builtins.float
+    """The sum of the numbers."""
+    first_version: builtins.int
+    """The first version of the twin that added a sample; 0 if none did."""
+    last_version: builtins.int
+    """The last such version."""
+    digest: builtins.bytes
+    """The hash chain over the samples of a single hour (docs/formats, "Totals"); else empty."""
+    @property
+    def min(self) -> twinledger.v1.value_pb2.Value:
+        """The least number; null if there is none."""
+
+    @property
+    def max(self) -> twinledger.v1.value_pb2.Value:
+        """The greatest number; null if there is none."""
+
+    def __init__(
+        self,
+        *,
+        from_us: builtins.int = ...,
+        to_us: builtins.int = ...,
+        count: builtins.int = ...,
+        numbers: builtins.int = ...,
+        min: twinledger.v1.value_pb2.Value | None = ...,
+        max: twinledger.v1.value_pb2.Value | None = ...,
+        sum: builtins.float = ...,
+        first_version: builtins.int = ...,
+        last_version: builtins.int = ...,
+        digest: builtins.bytes = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["max", b"max", "min", b"min"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["count", b"count", "digest", b"digest", "first_version", b"first_version", "from_us", b"from_us", "last_version", b"last_version", "max", b"max", "min", b"min", "numbers", b"numbers", "sum", b"sum", "to_us", b"to_us"]) -> None: ...
+
+global___Totals = Totals
+
+@typing.final
+class GetTotalsResponse(google.protobuf.message.Message):
+    """Totals at a height."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TOTALS_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    height: builtins.int
+    """The height they were read at."""
+    @property
+    def totals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Totals]:
+        """One for the whole range, or one for each hour in order, empty hours included."""
+
+    def __init__(
+        self,
+        *,
+        totals: collections.abc.Iterable[global___Totals] | None = ...,
+        height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["height", b"height", "totals", b"totals"]) -> None: ...
+
+global___GetTotalsResponse = GetTotalsResponse
+
+@typing.final
 class TraceRequest(google.protobuf.message.Message):
     """Asks for the twins upstream or downstream of a twin."""
 

@@ -51,6 +51,11 @@ class TwinServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetHistoryRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetHistoryResponse.FromString,
                 _registered_method=True)
+        self.GetTotals = channel.unary_unary(
+                '/twinledger.v1.TwinService/GetTotals',
+                request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTotalsRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTotalsResponse.FromString,
+                _registered_method=True)
         self.Trace = channel.unary_unary(
                 '/twinledger.v1.TwinService/Trace',
                 request_serializer=twinledger_dot_v1_dot_twin__service__pb2.TraceRequest.SerializeToString,
@@ -94,6 +99,13 @@ class TwinServiceServicer(object):
 
     def GetHistory(self, request, context):
         """A twin's updates in the order of its versions, a page at a time.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetTotals(self, request, context):
+        """The totals of a series over whole hours. They outlive the blocks that hold its samples.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -145,6 +157,11 @@ def add_TwinServiceServicer_to_server(servicer, server):
                     servicer.GetHistory,
                     request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetHistoryRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetHistoryResponse.SerializeToString,
+            ),
+            'GetTotals': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetTotals,
+                    request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTotalsRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTotalsResponse.SerializeToString,
             ),
             'Trace': grpc.unary_unary_rpc_method_handler(
                     servicer.Trace,
@@ -250,6 +267,33 @@ class TwinService(object):
             '/twinledger.v1.TwinService/GetHistory',
             twinledger_dot_v1_dot_twin__service__pb2.GetHistoryRequest.SerializeToString,
             twinledger_dot_v1_dot_twin__service__pb2.GetHistoryResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetTotals(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.TwinService/GetTotals',
+            twinledger_dot_v1_dot_twin__service__pb2.GetTotalsRequest.SerializeToString,
+            twinledger_dot_v1_dot_twin__service__pb2.GetTotalsResponse.FromString,
             options,
             channel_credentials,
             insecure,

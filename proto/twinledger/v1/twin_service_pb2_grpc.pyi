@@ -41,6 +41,12 @@ class TwinServiceStub:
     ]
     """A twin's updates in the order of its versions, a page at a time."""
 
+    GetTotals: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.twin_service_pb2.GetTotalsRequest,
+        twinledger.v1.twin_service_pb2.GetTotalsResponse,
+    ]
+    """The totals of a series over whole hours. They outlive the blocks that hold its samples."""
+
     Trace: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.twin_service_pb2.TraceRequest,
         twinledger.v1.twin_service_pb2.TraceResponse,
@@ -89,6 +95,12 @@ class TwinServiceAsyncStub:
         twinledger.v1.twin_service_pb2.GetHistoryResponse,
     ]
     """A twin's updates in the order of its versions, a page at a time."""
+
+    GetTotals: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.twin_service_pb2.GetTotalsRequest,
+        twinledger.v1.twin_service_pb2.GetTotalsResponse,
+    ]
+    """The totals of a series over whole hours. They outlive the blocks that hold its samples."""
 
     Trace: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.twin_service_pb2.TraceRequest,
@@ -144,6 +156,14 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.twin_service_pb2.GetHistoryResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetHistoryResponse]]:
         """A twin's updates in the order of its versions, a page at a time."""
+
+    @abc.abstractmethod
+    def GetTotals(
+        self,
+        request: twinledger.v1.twin_service_pb2.GetTotalsRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTotalsResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTotalsResponse]]:
+        """The totals of a series over whole hours. They outlive the blocks that hold its samples."""
 
     @abc.abstractmethod
     def Trace(

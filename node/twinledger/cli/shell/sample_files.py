@@ -50,14 +50,19 @@ class SampleFile:
 
 
 def read_samples(path: Path) -> SampleFile:
-    """Reads and checks a whole file; `-` is standard input. The first line may be a header.
+    """Reads a file as `parse_samples` does; `-` is standard input."""
+    if str(path) == "-":
+        return parse_samples("standard input", sys.stdin.buffer.read())
+    return parse_samples(str(path), read_file(path, Code.BAD_REQUEST))
+
+
+def parse_samples(name: str, raw: bytes) -> SampleFile:
+    """Parses and checks a whole file. The first line may be a header.
 
     Raises:
         LedgerError: BAD_REQUEST, BAD_VALUE, WRONG_TYPE or NOT_FINITE, naming the line.
     """
-    is_input = str(path) == "-"
-    samples = SampleFile("standard input" if is_input else str(path))
-    raw = sys.stdin.buffer.read() if is_input else read_file(path, Code.BAD_REQUEST)
+    samples = SampleFile(name)
     try:
         rows = csv.reader(io.StringIO(raw.decode("utf-8-sig"), newline=""), strict=True)
     except UnicodeDecodeError as error:

@@ -5,6 +5,7 @@ import click
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.twins.proving import prove
 from twinledger.cli.twins.reading import get, history, list_twins, trace, watch
+from twinledger.cli.twins.totals import totals
 from twinledger.cli.twins.writing import create, relate, retire, set_properties, unrelate
 
 
@@ -38,6 +39,7 @@ for _command in (
     history,
     trace,
     watch,
+    totals,
     prove,
 ):
     twin.add_command(_command)

@@ -40,6 +40,7 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.roles import Role
 from twinledger.queries.trace import Direction
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.range_totals import Totals
 
 
 class SyncTwins:
@@ -231,6 +232,30 @@ class SyncTwins:
         See `Twins.history`.
         """
         return self._thread.iterate(self._async.history(twin_id, after_version=after_version))
+
+    def totals(
+        self,
+        twin_id: str,
+        series: str,
+        start: Time,
+        end: Time,
+        *,
+        timeout_seconds: Seconds | None = None,
+    ) -> Totals:
+        """Returns the totals of a series from one full hour of UTC until before another.
+
+        See `Twins.totals`.
+        """
+        return self._thread.run(
+            self._async.totals(twin_id, series, start, end, timeout_seconds=timeout_seconds)
+        )
+
+    def hourly_totals(self, twin_id: str, series: str, start: Time, end: Time) -> Iterator[Totals]:
+        """Yields what `totals` returns for each hour of a range, empty hours included.
+
+        See `Twins.hourly_totals`.
+        """
+        return self._thread.iterate(self._async.hourly_totals(twin_id, series, start, end))
 
     def trace(
         self,

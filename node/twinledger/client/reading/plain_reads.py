@@ -14,10 +14,17 @@ from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState, identity_from_message
 from twinledger.client.records.receipts import Cursor, ProveReceipt, Stage, TransactionStatus
-from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
+from twinledger.client.records.twins import (
+    Trace,
+    Twin,
+    TwinSummary,
+    TwinUpdate,
+    totals_from_message,
+)
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.range_totals import Totals
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
 
@@ -76,6 +83,18 @@ class PlainReads:
             if not updates or updates[-1].version >= newest:
                 return
             request.after_version = updates[-1].version
+
+    async def totals(
+        self, request: twin_service_pb2.GetTotalsRequest, timeout_seconds: float | None
+    ) -> list[Totals]:
+        """Returns the totals of a range, or of each of its hours."""
+
+        async def attempt(node: RemoteNode, seconds: float) -> list[Totals]:
+            request.min_height = self._session.seen.height
+            response = await node.twins.GetTotals(request, timeout=seconds)
+            return [totals_from_message(each) for each in response.totals]
+
+        return await self._session.read(attempt, timeout_seconds)
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None

@@ -1,8 +1,8 @@
 """Reads whose answers are proven: the client's default.
 
 Every answer is proven under a certified head that includes the writes acknowledged to this client.
-Completeness is proven for a twin, a block, the consortium and the proposals, but not for lists,
-traces and watches: there a node can omit twins, identities or updates, but cannot invent any.
+Completeness is proven for a twin, totals, a block, the consortium and the proposals, but not for
+lists, traces and watches: there a node can omit twins, identities or updates, but invent none.
 
 For a list or a trace, the node's plain answer is fetched first as a hint, and its items are then
 proven. While certification lags, the hint is newer than the proof, and only items in both are
@@ -47,6 +47,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
+from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
 Answer = TypeVar("Answer")
@@ -121,6 +122,21 @@ class VerifiedReads:
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields a twin's updates, up to its proven version at the time of the call."""
         return verified_streams.history(self._light, request)
+
+    async def totals(
+        self, request: twin_service_pb2.GetTotalsRequest, timeout_seconds: float | None
+    ) -> list[Totals]:
+        """Returns the totals of a range, or of each of its hours. Every period is proven."""
+        keys = covering_keys(
+            request.twin_id, request.series, request.from_us, request.to_us, hourly=request.hourly
+        )
+        answer = await self._light.ask(
+            proofs.state([key.encode() for key in keys]), timeout_seconds
+        )
+        periods = of_periods(keys, {each.key: each.value for each in answer.claim.values}.get)
+        if not any(each.count for each in periods):  # a twin that does not exist has none either
+            await verified_access.twin_version(self._light, request.twin_id, timeout_seconds)
+        return periods if request.hourly else [combined(periods)]
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None

@@ -11,6 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import IdentityName, PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.transaction import TransactionId
+from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
@@ -49,6 +50,12 @@ def _series(message: twin_service_pb2.Series) -> Series:
     return Series(
         message.name, message.count, message.earliest_us, message.latest_us, value, origin
     )
+
+
+def totals_from_message(message: twin_service_pb2.Totals) -> Totals:
+    """Converts the protobuf message."""
+    content = {each.name: getattr(message, each.name) for each in fields(Totals)}
+    return Totals(**content | {name: from_message(content[name]) for name in ("min", "max")})
 
 
 def _explain_missing(record: object, name: str) -> NoReturn:

@@ -100,6 +100,17 @@ PROOFS: dict[Code, Entry] = {
         "Do not rely on it; ask another node for this proof.",
         INVALID,
     ),
+    Code.NO_HOURLY_TOTALS: Entry(
+        "Samples can be checked only against a proof of totals that shows each hour",
+        "Ask for the proof of the totals again, with `--hourly`.",
+        INVALID,
+    ),
+    Code.SAMPLES_DIFFER: Entry(
+        "The samples are not those that the ledger recorded",
+        "Do not rely on the samples of these hours. Ask for the file again: it needs every sample"
+        " in the proof's range, with all digits and in the order of recording.",
+        INVALID,
+    ),
     Code.PROOF_TOO_LARGE: Entry(
         "The proof would be larger than a proof file may be",
         "Ask for less: one property, or the twin without its history.",

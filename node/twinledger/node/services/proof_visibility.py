@@ -70,6 +70,8 @@ class ProofVisibility:
             twin_id, path = kind.part(key[len(kind.prefix) :].decode("ascii", "replace"))
             if self.visibility.reads_kind(kind, twin_id, path):
                 return
+            if path:
+                raise _denied(f"{path} of {twin_id} is hidden from this identity")
         raise _denied("a value that is hidden from this identity")
 
     def require_no_neighbour(self, claim: StateClaim | PropertyClaim) -> None:

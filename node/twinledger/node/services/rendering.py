@@ -1,6 +1,7 @@
 """Converts records to protobuf messages. Nothing is read or decided here."""
 
 from collections.abc import Iterable
+from dataclasses import asdict
 from typing import Final, cast
 
 from twinledger.consortium.identities import IdentityRecord
@@ -13,6 +14,7 @@ from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.node.services.visibility import sees_detail
 from twinledger.storage.chain.reader import StoredBlock
+from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
 from twinledger.v1 import (
     block_pb2,
@@ -147,6 +149,12 @@ def twin_message(
             for item in series
         ],
     )
+
+
+def totals_message(totals: Totals) -> twin_service_pb2.Totals:
+    """Renders totals."""
+    fields = asdict(totals) | {"min": to_wire(totals.min), "max": to_wire(totals.max)}
+    return twin_service_pb2.Totals(**fields)
 
 
 def origin_message(origin: Origin) -> twin_service_pb2.Origin:

@@ -21,7 +21,7 @@ from twinledger.node.calls.methods import (
 )
 from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.ordering.feed import Feed
-from twinledger.node.services.rendering import twin_message
+from twinledger.node.services.rendering import totals_message, twin_message
 from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
 from twinledger.node.services.visibility import Visibility
 from twinledger.node.services.watchers import Watcher, Watchers
@@ -30,6 +30,7 @@ from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import Access, Ground
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
+from twinledger.twins.range_totals import combined, covering_keys, of_periods
 from twinledger.twins.reading import load_twin, properties, relationships, series
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS
@@ -117,6 +118,26 @@ class TwinService:
                 current_version=twin.version,
                 height=state.applied_height or 0,
             )
+
+    @rpc(Audience.PER_CALLER, FIELDS)
+    async def get_totals(self, request: pb.GetTotalsRequest, caller: Caller) -> bytes:
+        """Returns the totals of a series."""
+        await self.feed.reached(request.min_height)
+        return await self.readers.run(caller.sender, self._totals, request, caller)
+
+    def _totals(self, request: pb.GetTotalsRequest, caller: Caller) -> bytes:
+        keys = covering_keys(
+            request.twin_id, request.series, request.from_us, request.to_us, hourly=request.hourly
+        )
+        twin_id, name, _ = keys[0]
+        with self.chain.snapshot() as state:
+            visibility = Visibility.of(caller, state)
+            if not visibility.reads_series(visibility.load(twin_id).twin_id, name):
+                detail = f"telemetry/{name} of {twin_id} is hidden from this identity"
+                raise LedgerError(Code.ACCESS_DENIED, detail)
+            periods = of_periods(keys, state.get)
+            rows = map(totals_message, periods if request.hourly else [combined(periods)])
+            return serialized(pb.GetTotalsResponse(totals=rows, height=state.applied_height or 0))
 
     @rpc(Audience.PER_CALLER, LISTS)
     def trace(self, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:

@@ -22,6 +22,7 @@ from twinledger.proofs.block_paths import position_of
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.totals import LIMITS, totals_in
 from twinledger.proofs.checking.transactions import check_outcome
 from twinledger.proofs.checking.trust import check_included, errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, twin_facts
@@ -65,12 +66,13 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
 
 
 def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
-    """Checks the claim of state values."""
+    """Checks the claim of state values, which may be the totals of a series."""
     header = check_included(head, claim.block)
     with errors_as(Code.PROOF_STATE):
         _check_ascending([each.key for each in claim.values])
         for each in claim.values:
             _check_value(header, each)
+        totals = totals_in(claim)
     statements = [
         f"{_after(header)} the state had {'nothing' if each.value is None else 'this'}"
         f" at exactly {quoted(each.key)}."
@@ -80,7 +82,12 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
         exact_ascii(each.key): None if each.value is None else each.value.hex()
         for each in claim.values
     }
-    return CheckedClaim(header, tuple(statements), (), {"values": values})
+    if totals is None:
+        return CheckedClaim(header, tuple(statements), (), {"values": values})
+    periods = plural(len(totals.periods), "period", "periods")
+    whole = f"{_after(header)} the state had these totals for {periods}, which leave no gap."
+    facts = {"values": values, "totals": totals.to_json()}
+    return CheckedClaim(header, (whole,), (TRUTH_NOT_PROVEN, *LIMITS), facts)
 
 
 def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:

@@ -64,6 +64,11 @@ def value(content: CanonicalValue) -> str:
             return "null" if content is None else repr(content).lower()
 
 
+def rounded(number: float) -> str:
+    """Returns a sum or a mean without the last digits, which are only its rounding errors."""
+    return repr(number if number.is_integer() else float(f"{number:.12g}"))
+
+
 def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> str:
     items = list(content.values()) if isinstance(content, dict) else content
     if len(items) > _ITEMS_MAX or any(isinstance(each, list | dict) for each in items):

@@ -15,7 +15,7 @@ from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
 from twinledger.proofs.wording.leaves import LEAF_WORDS, count_leaves, words_at
 from twinledger.proofs.wording.operations import describe
-from twinledger.proofs.wording.phrases import day, moment, name, names, plural, value
+from twinledger.proofs.wording.phrases import day, moment, name, names, plural, rounded, value
 from twinledger.twins import state_kinds
 from twinledger.v1 import operation_pb2
 
@@ -201,10 +201,41 @@ def _head(_: claims.HeadClaim, header: BlockHeader, facts: Facts) -> Iterator[st
 
 
 def _state(_: claims.StateClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    if "totals" in facts:
+        yield from _totals(header, facts)
+        return
     count = plural(len(facts["values"]), "name", "names")
     yield f"This file shows the ledger's internal records under {count} as of {_when(header)}."
     for key, record in facts["values"].items():
         yield f"The ledger held {'no' if record is None else 'a'} record under {name(key)}."
+
+
+def _totals(header: BlockHeader, facts: Facts) -> Iterator[str]:
+    totals = facts["totals"]
+    samples = plural(totals["count"], "sample", "samples")
+    yield (
+        f"On {_when(header)} the ledger had recorded {f'exactly {samples}' if totals['count'] else 'no samples'}"
+        f" of {name(totals['twin'])}'s {name(totals['series'])} dated from"
+        f" {moment(totals['from_us'])} until before {moment(totals['to_us'])}{_figures(totals)}."
+    )
+    if file := facts.get("samples"):
+        outside = plural(file["outside"], "sample", "samples")
+        yield (
+            f"For these dates the file {name(file['name'])} holds exactly the recorded samples."
+            + (f" NOT CHECKED: its {outside} with other dates." if file["outside"] else "")
+        )
+
+
+def _figures(totals: Facts) -> str:
+    if not totals["numbers"]:
+        return ""
+    part = (
+        "" if totals["numbers"] == totals["count"] else f"of the {totals['numbers']} with numbers, "
+    )
+    return (
+        f": {part}minimum {totals['min']}, maximum {totals['max']}, sum {rounded(totals['sum'])},"
+        f" mean {rounded(totals['mean'])}"
+    )
 
 
 _SUMMARIES: Final[dict[str, Callable[[Any, BlockHeader, Facts], Iterable[str]]]] = {

@@ -35,6 +35,7 @@ from twinledger.twins.totals import (
     PeriodRecord,
     TotalsKey,
     chain_samples,
+    hour_text,
     periods_at,
 )
 from twinledger.twins.tree import leaf_salt
@@ -123,12 +124,8 @@ def _check_times(series: str, times_us: list[int]) -> None:
     if last_us >= CALENDAR_END_US:
         raise LedgerError(Code.BAD_SAMPLE_TIME, f"{last_us} in {series} is after the year 9999")
     if first_us // HOUR_US != last_us // HOUR_US:
-        detail = f"{series} runs from the hour {_hour(first_us)} into {_hour(last_us)}"
+        detail = f"{series} runs from the hour {hour_text(first_us)} into {hour_text(last_us)}"
         raise LedgerError(Code.BAD_BATCH, detail)
-
-
-def _hour(time_us: int) -> str:
-    return f"{periods_at(time_us)[-1].name}:00Z"
 
 
 def _checked_doubles(series: str, doubles: list[float]) -> list[float]:

@@ -1,0 +1,111 @@
+"""`twinledger twin totals`: the count, minimum, maximum, sum and mean of a series."""
+
+from pathlib import Path
+
+import click
+
+from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import FILE, json_option
+from twinledger.cli.shell.output import print_fields, print_json, print_table
+from twinledger.cli.shell.proving import write_proof
+from twinledger.client import Ledger, Totals, proofs
+from twinledger.ledger.untrusted import shortened
+from twinledger.proofs.wording.phrases import names, rounded
+from twinledger.twins.totals import hour_text
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin totals pump-7 flow --from 2026-12-01T00:00Z --to 2027-01-01T00:00Z --devnet D
+twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T18:00Z --hourly
+twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:00Z --proof f.proof
+""",
+)
+@click.argument("twin_id", metavar="ID")
+@click.argument("series")
+@click.option(
+    "--from",
+    "from_us",
+    required=True,
+    callback=time_of,
+    metavar="TIME",
+    help="The beginning: a full hour, such as 2026-12-24T06:00Z.",
+)
+@click.option(
+    "--to",
+    "to_us",
+    required=True,
+    callback=time_of,
+    metavar="TIME",
+    help="The end: a full hour. Samples of exactly this time do not count.",
+)
+@click.option(
+    "--hourly", is_flag=True, help="Show each hour. Samples are checked with such a proof."
+)
+@click.option("--proof", "out", type=FILE, help="Write a file that proves the totals to anyone.")
+@json_option
+@connection_options
+def totals(
+    *,
+    twin_id: str,
+    series: str,
+    from_us: int,
+    to_us: int,
+    hourly: bool,
+    out: Path | None,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Shows the count, minimum, maximum, sum and mean of a series over whole hours.
+
+    Samples count by their own times. Totals are kept for ever, also when the nodes no longer keep
+    the samples. `twinledger verify` checks a proof offline, and a file of samples against it.
+    """
+    if out is not None:
+        question = proofs.totals(twin_id, series, from_us, to_us, hourly=hourly)
+        write_proof(question, None, out, connection, as_json=as_json)
+        return
+
+    async def work(ledger: Ledger) -> list[Totals]:
+        if hourly:
+            rows = [
+                row async for row in ledger.twins.hourly_totals(twin_id, series, from_us, to_us)
+            ]
+        else:
+            rows = [await ledger.twins.totals(twin_id, series, from_us, to_us)]
+        if not as_json and not any(row.count for row in rows):
+            await _explain_emptiness(ledger, twin_id, series)
+        return rows
+
+    rows = connection.run(work)
+    if as_json:
+        print_json({"twin": twin_id, "series": series, "totals": rows})
+    elif hourly:
+        print_table(
+            ("HOUR", "SAMPLES", "MIN", "MAX", "SUM", "MEAN"),
+            [(hour_text(row.from_us), *_figures(row)) for row in rows],
+        )
+    else:
+        labels = ("from", "to", "samples", "min", "max", "sum", "mean")
+        cells = (hour_text(from_us), hour_text(to_us), *_figures(rows[0]))
+        print_fields([("twin", twin_id), ("series", series), *zip(labels, cells, strict=True)])
+
+
+def _figures(row: Totals) -> tuple[object, ...]:
+    if row.mean is None:
+        return (row.count, None, None, None, None)
+    return (row.count, row.min, row.max, rounded(row.sum), rounded(row.mean))
+
+
+async def _explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
+    """Says whether the name or the range is the reason that there are no samples."""
+    known = {each.name: each for each in (await ledger.twins.get(twin_id)).series}
+    if series in known:
+        first, last = hour_text(known[series].earliest_us), hour_text(known[series].latest_us)
+        note = f"The samples of {series} lie in the hours from {first} to {last}."
+    else:
+        note = f"{twin_id} has no series {series}; it has {shortened(names(known), 200, '...') or 'none'}."
+    click.echo(note, err=True)

@@ -1,0 +1,111 @@
+"""Reads a claim of state values as the totals of a series, and checks samples against them.
+
+A claim with any totals has nothing else, and its periods follow one another without a gap. So it
+proves the range from the first to the last completely: no period can be left out or counted twice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Any, Final, NamedTuple
+
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.domains import ZERO_HASH
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import to_json
+from twinledger.proofs.claims import Claim, StateClaim
+from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.range_totals import Totals, combined, of_periods
+from twinledger.twins.totals import HOUR_US, TOTALS, TotalsKey, chain_samples, hour_text
+
+LIMITS: Final = (
+    "That the device sent every reading, or that its clock was right: it dates its own samples.",
+    "That the range is closed: samples with these dates can still be recorded later.",
+)
+_HOURS_NAMED_MAX: Final = 10
+
+
+class ProvenTotals(NamedTuple):
+    """The periods of one series that a claim proves, in order."""
+
+    twin_id: str
+    series: str
+    periods: list[Totals]
+
+    def to_json(self) -> Any:
+        """Returns the totals of the whole range, with those of each period."""
+        whole = to_json(combined(self.periods))
+        return {
+            "twin": self.twin_id,
+            "series": self.series,
+            **whole,
+            "periods": to_json(self.periods),
+        }
+
+
+def totals_in(claim: Claim) -> ProvenTotals | None:
+    """Returns the totals in a claim whose hashes were checked, or None if it has none.
+
+    Raises:
+        LedgerError: PROOF_STATE unless they are one series' range; another code for a bad key.
+    """
+    values = (
+        {each.key: each.value for each in claim.values} if isinstance(claim, StateClaim) else {}
+    )
+    texts = [
+        key[len(TOTALS) :].decode("ascii", "replace") for key in values if key.startswith(TOTALS)
+    ]
+    if not texts:
+        return None
+    keys = sorted(map(TotalsKey.parse, texts))
+    if len(keys) < len(values) or keys[0][:2] != keys[-1][:2]:
+        raise LedgerError(Code.PROOF_STATE, "it mixes the totals of a series with other records")
+    for one, other in pairwise(key.period for key in keys):
+        if one.to_us != other.from_us:
+            detail = f"its periods {one.name} and {other.name} overlap, or leave a gap"
+            raise LedgerError(Code.PROOF_STATE, detail)
+    return ProvenTotals(keys[0].twin_id, keys[0].series, of_periods(keys, values.get))
+
+
+def check_samples(claim: Claim, times_us: Sequence[int], values: Sequence[CanonicalValue]) -> int:
+    """Checks that the samples in a verified claim's range are exactly those that were recorded.
+
+    Within each hour they must be in the order of recording.
+
+    Returns:
+        The number of samples outside the range, which are not checked.
+
+    Raises:
+        LedgerError: SAMPLES_DIFFER, naming the hours; NO_HOURLY_TOTALS.
+    """
+    totals = totals_in(claim)
+    if totals is None or any(p.count and p.to_us - p.from_us > HOUR_US for p in totals.periods):
+        raise LedgerError(Code.NO_HOURLY_TOTALS)
+    recorded = {each.from_us: each for each in totals.periods if each.count}
+    from_us, to_us = totals.periods[0].from_us, totals.periods[-1].to_us
+    given: dict[int, list[int]] = {hour_us: [] for hour_us in recorded}
+    for index, time_us in enumerate(times_us):
+        if from_us <= time_us < to_us:
+            given.setdefault(time_us - time_us % HOUR_US, []).append(index)
+    faults = []
+    for hour_us, indexes in sorted(given.items()):
+        hour = recorded.get(hour_us) or Totals(hour_us, hour_us + HOUR_US)
+        times, contents = [times_us[i] for i in indexes], [values[i] for i in indexes]
+        if chain_samples(ZERO_HASH, times, contents) != hour.digest:
+            faults.append(
+                f"in the hour from {hour_text(hour_us)} {_difference(len(times), hour.count)}"
+            )
+    if faults:
+        more = len(faults) - _HOURS_NAMED_MAX
+        rest = [f"{more:,} more hours differ"] if more > 0 else []
+        raise LedgerError(Code.SAMPLES_DIFFER, "; ".join(faults[:_HOURS_NAMED_MAX] + rest))
+    return len(times_us) - sum(map(len, given.values()))
+
+
+def _difference(given: int, recorded: int) -> str:
+    if given == recorded:
+        return "a time, a value or the order was altered"
+    count = plural(abs(given - recorded), "sample is", "samples are")
+    fault = "missing" if given < recorded else "too many"
+    return f"{count} {fault} ({given} instead of {recorded})"
