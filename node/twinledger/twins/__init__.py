@@ -7,6 +7,6 @@ Read in this order: ``records`` and ``state_keys`` (a twin in the state), ``read
 ``tree_proof`` (a twin's Merkle tree), ``state_kinds`` (the table of all kinds of state, the
 consortium's too), ``access_rules``, ``policy`` and ``access`` (access control), ``change`` and
 ``history`` (the part that all updates share), ``tallies`` (derived counts), ``numbers`` (ints and
-doubles), ``totals`` (of a series, by hour, day and month), ``models/`` (the types of twins) and
-``operations/``.
+doubles), ``totals`` (of a series, by hour, day and month), ``range_totals`` (their sums),
+``models/`` (the types of twins) and ``operations/``.
 """

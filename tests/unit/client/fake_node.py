@@ -415,6 +415,9 @@ class FakeNode(
         )
         return twin_service_pb2.ExplainAccessResponse(decisions=[decision], height=7)
 
+    def GetTotals(self, request: Any, context: Any) -> Any:
+        raise NotImplementedError("totals are tested on real nodes")
+
     def Trace(self, request: Any, context: Any) -> Any:
         self.reads.append(request)
         self._meet(self.read_steps, None, context)

@@ -107,5 +107,6 @@ async def _explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
         first, last = hour_text(known[series].earliest_us), hour_text(known[series].latest_us)
         note = f"The samples of {series} lie in the hours from {first} to {last}."
     else:
-        note = f"{twin_id} has no series {series}; it has {shortened(names(known), 200, '...') or 'none'}."
+        others = shortened(names(known), 200, "...") or "none"
+        note = f"{twin_id} has no series {series}; it has {others}."
     click.echo(note, err=True)

@@ -214,7 +214,7 @@ def _totals(header: BlockHeader, facts: Facts) -> Iterator[str]:
     totals = facts["totals"]
     samples = plural(totals["count"], "sample", "samples")
     yield (
-        f"On {_when(header)} the ledger had recorded {f'exactly {samples}' if totals['count'] else 'no samples'}"
+        f"On {_when(header)} the ledger had recorded exactly {samples}"
         f" of {name(totals['twin'])}'s {name(totals['series'])} dated from"
         f" {moment(totals['from_us'])} until before {moment(totals['to_us'])}{_figures(totals)}."
     )

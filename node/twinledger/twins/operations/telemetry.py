@@ -24,6 +24,7 @@ from twinledger.ledger.values import from_wire
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin
@@ -52,8 +53,10 @@ _BATCH_WORK: Final = 500
 """The cost of a batch's four leaves, with their trees."""
 _LEVEL_WORK: Final = 5
 """The cost, for each author, of each path whose rules apply to a batch."""
-_NUMBER_WORK: Final = 2
-_VALUE_WORK: Final = 10
+_SAMPLE_WORK: Final[dict[type, int]] = {float: 2, int: 6}
+"""The cost of a number. An int may have to be looked up in an enum of the largest model."""
+_VALUE_WORK: Final = 8
+"""The cost of any other value, beyond 1 for each of its bytes, which pays for such lookups."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +66,7 @@ class Batch:
     series: PropertyPath
     times_us: list[int]
     values: list[Any]
+    samples_work: int
 
     @property
     def numeric(self) -> bool:
@@ -105,12 +109,12 @@ def _read_batch(message: telemetry_pb2.Batch, limits: Limits) -> Batch:
         columns = " and ".join(map(str, lengths)) or "no"
         raise LedgerError(Code.BAD_BATCH, f"{series} has {len(times_us)} times, {columns} values")
     _check_times(series, times_us)
-    values: list[Any]
-    if message.doubles:
-        values = _checked_doubles(series, message.doubles[:])
-    else:
-        values = message.ints[:] or [_read_value(series, each, limits) for each in message.values]
-    return Batch(series, times_us, values)
+    if message.values:
+        values = [from_wire(each, limits) for each in message.values]
+        work = sum([_VALUE_WORK + _checked_size(series, each) for each in values])
+        return Batch(series, times_us, values, work)
+    column = message.ints[:] or _checked_doubles(series, message.doubles[:])
+    return Batch(series, times_us, column, len(column) * _SAMPLE_WORK[type(column[0])])
 
 
 def _check_times(series: str, times_us: list[int]) -> None:
@@ -137,13 +141,12 @@ def _checked_doubles(series: str, doubles: list[float]) -> list[float]:
     return doubles
 
 
-def _read_value(series: str, message: Any, limits: Limits) -> CanonicalValue:
-    value = from_wire(message, limits)
+def _checked_size(series: str, value: CanonicalValue) -> int:
     if type(value) in (int, float):
         raise LedgerError(Code.BAD_BATCH, f"in {series}, {value!r} is not in a column of numbers")
     if (size := len(encode(value))) > SAMPLE_BYTES_MAX:
         raise LedgerError(Code.SAMPLE_TOO_LARGE, f"a value of {series} has {size:,} bytes")
-    return value
+    return size
 
 
 def record(state: StateDraft, operation: Record, context: Context) -> Event:
@@ -151,11 +154,13 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, BAD_SAMPLE_TIME or TOO_MANY_SERIES.
+            VERSION_MISMATCH, BAD_SAMPLE_TIME, MODEL_VIOLATION or TOO_MANY_SERIES.
     """
     twin = load_active_twin(state, operation.twin_id)
     paths = [batch.rule_path for batch in operation.batches]
-    Guard.of(state, twin, context).require(Permission.WRITE, paths, operation.expected_version)
+    guard = Guard.of(state, twin, context)
+    guard.require(Permission.WRITE, paths, operation.expected_version)
+    model = model_of(state, twin)
     origin = origin_of_write(context, operation.observed_at_us).encode()
     for batch in operation.batches:
         if batch.times_us[-1] > context.time_us + SAMPLE_LEAD_US_MAX:
@@ -164,7 +169,7 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
             raise LedgerError(Code.BAD_SAMPLE_TIME, detail)
         key = state_keys.series_key(twin.twin_id, batch.series)
         span = _load_span(state, key, twin, context.limits)
-        values = _stored_values(batch, span)
+        values = _unchecked(batch, span) if model is None else _conformed(batch, model, guard)
         salt = leaf_salt(context.salt, context.operation_index, batch.rule_path.encode())
         state.put(key, SeriesSpan.after(span, batch.times_us, values[-1]).encode(origin, salt))
         _add_to_totals(state, twin, batch, values, context)
@@ -184,8 +189,16 @@ def _load_span(
     return None
 
 
-def _stored_values(batch: Batch, span: SeriesSpan | None) -> list[Any]:
-    """Returns the values as the state keeps them: ints that follow a double are doubles."""
+def _conformed(batch: Batch, model: CompiledModel, guard: Guard) -> list[Any]:
+    """Returns the values to store for a twin with a model, or raises MODEL_VIOLATION."""
+    try:
+        return list(map(model.series_type(batch.series).conform, batch.values))
+    except LedgerError as error:
+        raise guard.discreet(error, batch.rule_path) from None
+
+
+def _unchecked(batch: Batch, span: SeriesSpan | None) -> list[Any]:
+    """Returns the values to store without a model: ints that follow a double are doubles."""
     if span is not None and span.ends_in_double and type(batch.values[0]) is int:
         return [numbers.double_if_equal(each) for each in batch.values]
     return batch.values
@@ -217,8 +230,7 @@ def _record_work(operation: Record, authors: int) -> int:
     work = 0
     for batch in operation.batches:
         levels = batch.series.count("/") + 3  # with the top and the whole twin
-        work += _BATCH_WORK + _LEVEL_WORK * levels * authors
-        work += len(batch.values) * (_NUMBER_WORK if batch.numeric else _VALUE_WORK)
+        work += _BATCH_WORK + _LEVEL_WORK * levels * authors + batch.samples_work
     return work
 
 
