@@ -28,6 +28,7 @@ from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.configuration import load
 from twinledger.node.running import RunningNode
+from twinledger.storage.chain.store import KEPT_HEIGHTS
 from twinledger.storage.disk.room import FreeBytes, free_bytes
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.v1 import ledger_service_pb2, operation_pb2, operator_service_pb2
@@ -54,6 +55,7 @@ class SingleNode:
         pool: int = 20_000,
         peers: int = 0,
         free: FreeBytes = free_bytes,
+        kept_heights: int = KEPT_HEIGHTS,
     ) -> None:
         self.folder = folder
         self._free = free
@@ -75,7 +77,7 @@ class SingleNode:
         (folder / "node.toml").write_text(
             f'[node]\nid = "{node.node_id}"\n[listen]\nclient = "{node.client_address}"\n'
             f'peer = "{node.peer_address}"\n[pool]\nmax_transactions = {pool}\n'
-            "[storage]\nmin_free_mib = 1\n"
+            f"[storage]\nmin_free_mib = 1\nkept_heights = {kept_heights}\n"
         )
         DataFolder.create(folder / "data", raw, self.node_id, reserve_bytes=1 << 20)
         self.loop = asyncio.new_event_loop()

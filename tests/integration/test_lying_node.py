@@ -28,6 +28,7 @@ from twinledger.client import (
     Ledger,
     LedgerError,
     Permission,
+    Timestamp,
     Wait,
     connect,
 )
@@ -92,6 +93,10 @@ async def _head(ledger: Ledger) -> Any:
     return (await ledger.block(head.height)).header_hash == head.header_hash
 
 
+async def _height_at(ledger: Ledger) -> int:
+    return await ledger.height_at(Timestamp((await ledger.block(3)).header.time_us))
+
+
 async def _without_height(read: Awaitable[Any]) -> Any:
     return replace(await read, height=0)
 
@@ -112,6 +117,7 @@ PROVEN: dict[str, Read] = {
     "LedgerService.GetBlock": lambda ledger: ledger.block(2),
     "LedgerService.StreamBlocks": lambda ledger: listed(ledger.blocks(0, 4)),
     "LedgerService.GetHead": _head,
+    "LedgerService.GetHeightAt": _height_at,
     "LedgerService.ListEvidence": lambda ledger: ledger.evidence(),
     "LedgerService.Prove": proven,
     "TwinService.GetTwin": lambda ledger: _without_height(ledger.twins.get("pump-7")),

@@ -28,6 +28,7 @@ from twinledger.client.records.chain import PeerStatus as PeerStatus
 from twinledger.client.records.consortium import ConsortiumState as ConsortiumState
 from twinledger.client.records.differences import Difference as Difference
 from twinledger.client.records.differences import DifferenceKind as DifferenceKind
+from twinledger.client.records.differences import TwinDiff as TwinDiff
 from twinledger.client.records.evidence import ListedEvidence as ListedEvidence
 from twinledger.client.records.receipts import Cursor as Cursor
 from twinledger.client.records.receipts import Stage as Stage

@@ -14,6 +14,7 @@ from twinledger.client.operated_node import OperatedNode
 from twinledger.client.operations import Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead, verified
 from twinledger.client.reading.agreement import executed_height
+from twinledger.client.reading.past import Moment, Past
 from twinledger.client.reading.single_node import read_evidence, read_status
 from twinledger.client.reading.truncated_head import detecting_truncation
 from twinledger.client.reading.verified_reads import Reads
@@ -56,7 +57,8 @@ class Ledger:
         self._session = session
         self._sender = sender = Sender(session)
         self._reads = reads
-        self.twins: Twins = Twins(sender, reads)
+        self._past = Past(session, reads)
+        self.twins: Twins = Twins(sender, reads, self._past)
         self.identities: Identities = Identities(session, sender, reads)
         self.access: AccessControl = AccessControl(sender, reads)
 
@@ -284,6 +286,14 @@ class Ledger:
     async def head(self, *, timeout_seconds: Seconds | None = None) -> Head:
         """Returns the newest certified block or, with `verify=False`, the newest executed one."""
         return await self._reads.head(timeout_seconds)
+
+    async def height_at(self, at: Moment, *, timeout_seconds: Seconds | None = None) -> int:
+        """Returns the height of the last block at or before a time, proven; a height as it is.
+
+        Raises:
+            LedgerError: OUTSIDE_LEDGER before the first block, or in the future.
+        """
+        return await self._past.height(at, timeout_seconds)
 
     async def linearize(self, *, timeout_seconds: Seconds | None = None) -> int:
         """Makes later reads see every write acknowledged to anyone so far; returns the height.

@@ -105,9 +105,9 @@ def transaction(transaction_id: bytes) -> Question:
 
 
 @checked
-def readable_twin(twin_id: str) -> Question:
+def readable_twin(twin_id: str, *, at: int | None = None) -> Question:
     """Asks for a whole twin, or else for the readable part of it, as a claim of kind parts."""
-    return Question("twin", {"twin_id": twin_id, "readable": True})
+    return Question("twin", {"twin_id": twin_id, "height": at, "readable": True})
 
 
 @checked
@@ -229,8 +229,6 @@ def answers(claim: Any, question: Question) -> bool:
     """Returns whether a claim answers the question."""
     if claim.kind not in _KINDS.get(question.kind, (question.kind,)):
         return False
-    if claim.kind == "parts" and question.kind == "twin":
-        return [each.id for each in claim.twins] == [question.fields["twin_id"]]
     fields = {name: value for name, value in question.fields.items() if value is not None}
     return all(_MATCHES[question.kind, name](claim, value) for name, value in fields.items())
 
@@ -244,7 +242,8 @@ def _has_height(claim: Any, height: int) -> bool:
 
 
 def _same_id(claim: Any, twin_id: str) -> bool:
-    return bool(claim.id == twin_id)
+    twins = claim.twins if claim.kind == "parts" else [claim]
+    return [each.id for each in twins] == [twin_id]
 
 
 def _anything(_claim: Any, _value: Any) -> bool:

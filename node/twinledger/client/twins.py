@@ -6,12 +6,15 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.client import operations
 from twinledger.client.operations import Change
+from twinledger.client.reading.past import Moment, Past
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.reading.whole_twins import whole_twins
+from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
 from twinledger.twins.range_totals import Totals, check_range
@@ -37,9 +40,10 @@ class Twins:
     deadline passed first.
     """
 
-    def __init__(self, sender: Sender, reads: Reads) -> None:
+    def __init__(self, sender: Sender, reads: Reads, past: Past) -> None:
         self._sender = sender
         self._reads = reads
+        self._past = past
 
     async def create(
         self,
@@ -131,15 +135,63 @@ class Twins:
         )
         return await self._sender.commit(operation, timeout_seconds)
 
-    async def get(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> Twin:
-        """Returns a twin, in a state no older than this client's last receipt.
+    async def get(
+        self,
+        twin_id: str,
+        *,
+        at: Moment | None = None,
+        device_time: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Twin:
+        """Returns a twin, in a state no older than this client's last receipt, or as it was.
 
-        Parts that this identity may not read are omitted, and the twin is then `partial`.
+        Parts that this identity may not read today are omitted, and the twin is then `partial`.
+        A state that nodes no longer keep is rebuilt from the proven history, which takes as long
+        as reading that does; `timeout_seconds` does not limit it.
+
+        Args:
+            twin_id: The twin.
+            at: A height, or a time (a datetime or Timestamp): the last block at or before it.
+            device_time: Whether `at` is a time of the devices instead. Each property then has the
+                value with the latest `observed_at` up to it. This reads the whole history.
+            timeout_seconds: How long to wait for each answer.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND.
+            LedgerError: TWIN_NOT_FOUND; for the past also OUTSIDE_LEDGER, TWIN_NOT_YET_CREATED and
+                HISTORY_INCOMPLETE.
         """
+        if device_time:
+            return await self._past.by_device_time(twin_id, at)
+        if at is not None:
+            return await self._past.by_block_time(twin_id, at, timeout_seconds)
         return await self._reads.twin(twin_id, timeout_seconds)
+
+    async def diff(
+        self,
+        twin_id: str,
+        before: Moment,
+        after: Moment | None = None,
+        *,
+        device_time: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TwinDiff:
+        """Returns how a twin differs between two heights or times; `after` defaults to now.
+
+        Both states are read as `get` reads them, except that the twin need not exist yet.
+        """
+
+        async def state(at: Moment | None) -> Twin | None:
+            try:
+                return await self.get(
+                    twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds
+                )
+            except LedgerError as error:
+                if error.code is not Code.TWIN_NOT_YET_CREATED:
+                    raise
+                return None
+
+        first, second = await state(before), await state(after)
+        return TwinDiff(twin_id, first, second, differences(first, second))
 
     def list(
         self,

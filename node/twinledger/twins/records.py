@@ -25,7 +25,6 @@ from twinledger.ledger.names import (
 from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree_page import Branch
-from twinledger.twins.tree import TwinLeaf
 
 _TWIN = MapForm(
     history=bytes,
@@ -329,9 +328,9 @@ def relationship_origin(raw: bytes) -> Origin:
     return Origin.read(split_leaf(RELATIONSHIP_FORM, raw)[0])
 
 
-def written_height(leaf: TwinLeaf) -> int:
-    """Returns the height of the block that wrote a twin's leaf, or raises DATA_DAMAGED."""
-    match decode_leaf(leaf.record):
+def written_height(raw: bytes) -> int:
+    """Returns the height of the block that wrote a leaf's record, or raises DATA_DAMAGED."""
+    match decode_leaf(raw):
         case {"origin": origin}:
             return Origin.read(origin).height
         case _:

@@ -622,6 +622,42 @@ class Evidence(google.protobuf.message.Message):
 global___Evidence = Evidence
 
 @typing.final
+class GetHeightAtRequest(google.protobuf.message.Message):
+    """Asks for the block of a time."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TIME_US_FIELD_NUMBER: builtins.int
+    time_us: builtins.int
+    """The time; microseconds since 1970."""
+    def __init__(
+        self,
+        *,
+        time_us: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["time_us", b"time_us"]) -> None: ...
+
+global___GetHeightAtRequest = GetHeightAtRequest
+
+@typing.final
+class GetHeightAtResponse(google.protobuf.message.Message):
+    """The block of a time."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    HEIGHT_FIELD_NUMBER: builtins.int
+    height: builtins.int
+    """The last block that this node has executed whose time is not later."""
+    def __init__(
+        self,
+        *,
+        height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["height", b"height"]) -> None: ...
+
+global___GetHeightAtResponse = GetHeightAtResponse
+
+@typing.final
 class GetReadHeightRequest(google.protobuf.message.Message):
     """Asks from which height a read is linearizable."""
 

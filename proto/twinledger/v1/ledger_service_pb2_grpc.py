@@ -75,6 +75,11 @@ class LedgerServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.GetHeadRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.GetHeadResponse.FromString,
                 _registered_method=True)
+        self.GetHeightAt = channel.unary_unary(
+                '/twinledger.v1.LedgerService/GetHeightAt',
+                request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.GetHeightAtRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.GetHeightAtResponse.FromString,
+                _registered_method=True)
         self.ListEvidence = channel.unary_unary(
                 '/twinledger.v1.LedgerService/ListEvidence',
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ListEvidenceRequest.SerializeToString,
@@ -155,6 +160,14 @@ class LedgerServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetHeightAt(self, request, context):
+        """The height of the last block at or before a time; OUTSIDE_LEDGER before the first block. To
+        verify it, prove that block's header and the next (BlockTransactionsClaim).
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ListEvidence(self, request, context):
         """The evidence against witnesses that signed two histories.
         """
@@ -220,6 +233,11 @@ def add_LedgerServiceServicer_to_server(servicer, server):
                     servicer.GetHead,
                     request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.GetHeadRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.GetHeadResponse.SerializeToString,
+            ),
+            'GetHeightAt': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetHeightAt,
+                    request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.GetHeightAtRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.GetHeightAtResponse.SerializeToString,
             ),
             'ListEvidence': grpc.unary_unary_rpc_method_handler(
                     servicer.ListEvidence,
@@ -454,6 +472,33 @@ class LedgerService(object):
             '/twinledger.v1.LedgerService/GetHead',
             twinledger_dot_v1_dot_ledger__service__pb2.GetHeadRequest.SerializeToString,
             twinledger_dot_v1_dot_ledger__service__pb2.GetHeadResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetHeightAt(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.LedgerService/GetHeightAt',
+            twinledger_dot_v1_dot_ledger__service__pb2.GetHeightAtRequest.SerializeToString,
+            twinledger_dot_v1_dot_ledger__service__pb2.GetHeightAtResponse.FromString,
             options,
             channel_credentials,
             insecure,

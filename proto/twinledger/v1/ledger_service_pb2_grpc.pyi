@@ -74,6 +74,14 @@ class LedgerServiceStub:
     ]
     """The newest executed block's header and the chain's identity."""
 
+    GetHeightAt: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.ledger_service_pb2.GetHeightAtRequest,
+        twinledger.v1.ledger_service_pb2.GetHeightAtResponse,
+    ]
+    """The height of the last block at or before a time; OUTSIDE_LEDGER before the first block. To
+    verify it, prove that block's header and the next (BlockTransactionsClaim).
+    """
+
     ListEvidence: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.ListEvidenceRequest,
         twinledger.v1.ledger_service_pb2.ListEvidenceResponse,
@@ -151,6 +159,14 @@ class LedgerServiceAsyncStub:
         twinledger.v1.ledger_service_pb2.GetHeadResponse,
     ]
     """The newest executed block's header and the chain's identity."""
+
+    GetHeightAt: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.ledger_service_pb2.GetHeightAtRequest,
+        twinledger.v1.ledger_service_pb2.GetHeightAtResponse,
+    ]
+    """The height of the last block at or before a time; OUTSIDE_LEDGER before the first block. To
+    verify it, prove that block's header and the next (BlockTransactionsClaim).
+    """
 
     ListEvidence: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.ListEvidenceRequest,
@@ -245,6 +261,16 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.ledger_service_pb2.GetHeadResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.GetHeadResponse]]:
         """The newest executed block's header and the chain's identity."""
+
+    @abc.abstractmethod
+    def GetHeightAt(
+        self,
+        request: twinledger.v1.ledger_service_pb2.GetHeightAtRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.ledger_service_pb2.GetHeightAtResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.GetHeightAtResponse]]:
+        """The height of the last block at or before a time; OUTSIDE_LEDGER before the first block. To
+        verify it, prove that block's header and the next (BlockTransactionsClaim).
+        """
 
     @abc.abstractmethod
     def ListEvidence(

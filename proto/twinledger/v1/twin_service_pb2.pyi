@@ -366,17 +366,25 @@ class GetTwinRequest(google.protobuf.message.Message):
 
     TWIN_ID_FIELD_NUMBER: builtins.int
     MIN_HEIGHT_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin's id."""
     min_height: builtins.int
     """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
+    height: builtins.int
+    """The twin as it was after this block, as far as today's policy lets the caller read it; PRUNED
+    if the node no longer keeps that state. Absent: after the newest block.
+    """
     def __init__(
         self,
         *,
         twin_id: builtins.str = ...,
         min_height: builtins.int = ...,
+        height: builtins.int | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["min_height", b"min_height", "twin_id", b"twin_id"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "min_height", b"min_height", "twin_id", b"twin_id"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
 
 global___GetTwinRequest = GetTwinRequest
 

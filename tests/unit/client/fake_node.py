@@ -317,6 +317,10 @@ class FakeNode(
             abort(context, Refusal("NOT_CERTIFIED"))
         return pb.ProveResponse(bundle=self.ledger.bundles.popleft())
 
+    def GetHeightAt(self, request: Any, context: Any) -> Any:
+        self._meet(self.read_steps, None, context)
+        return pb.GetHeightAtResponse(height=self.ledger.height)
+
     def GetReadHeight(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)
         return pb.GetReadHeightResponse(height=self.ledger.height)

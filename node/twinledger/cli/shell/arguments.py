@@ -10,6 +10,7 @@ import click
 
 from twinledger.client.wire import PropertyValue, microseconds
 from twinledger.ledger import json_form
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 
 _RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
@@ -99,6 +100,18 @@ def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) 
     if zoneless:
         raise click.BadParameter(message)
     return time_us
+
+
+def moment_of(
+    ctx: click.Context, parameter: click.Parameter, text: str | None
+) -> int | Timestamp | None:
+    """Parses a bare number as a height, and anything else as `time_of` does; a click callback."""
+    number = time_of(ctx, parameter, text)
+    if text is None or number is None or text.isdecimal():
+        return number
+    if text.removeprefix("-").isdecimal():
+        raise click.BadParameter(f"{text} is not a block number (height): they begin at 0")
+    return Timestamp(number)
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

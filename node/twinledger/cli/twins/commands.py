@@ -4,7 +4,7 @@ import click
 
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.twins.proving import prove
-from twinledger.cli.twins.reading import get, history, list_twins, trace, watch
+from twinledger.cli.twins.reading import diff, get, history, list_twins, trace, watch
 from twinledger.cli.twins.totals import totals
 from twinledger.cli.twins.writing import create, relate, retire, set_properties, unrelate
 
@@ -37,6 +37,7 @@ for _command in (
     unrelate,
     retire,
     history,
+    diff,
     trace,
     watch,
     totals,

@@ -7,7 +7,8 @@ import click
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.client import proofs
+from twinledger.cli.twins.reading import at_option
+from twinledger.client import Timestamp, proofs
 from twinledger.twins.state_kinds import TABLE
 
 
@@ -28,13 +29,7 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
     metavar="PATH",
     help="Prove only this property: PATH, desired/PATH or relationship/NAME/TARGET.",
 )
-@click.option(
-    "--at",
-    "height",
-    type=click.IntRange(min=0),
-    metavar="HEIGHT",
-    help="As it was at the block of this number (height).",
-)
+@at_option
 @click.option("--absent", is_flag=True, help="Prove that there is no such twin.")
 @click.option("--history", is_flag=True, help="Include every update that it ever had.")
 @click.option(
@@ -49,7 +44,7 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
 def prove(
     twin_id: str,
     path: str | None,
-    height: int | None,
+    at: int | Timestamp | None,
     absent: bool,
     history: bool,
     silent: tuple[int, int] | None,
@@ -66,8 +61,11 @@ def prove(
     """
     if sum((absent, history, bool(silent), path is not None)) > 1:
         raise click.UsageError("a proof is of one claim: leave the other options out")
-    if silent and height is not None:
+    if silent and at is not None:
         raise click.UsageError("--silent-between names its heights itself")
+    height = (
+        connection.run(lambda ledger: ledger.height_at(at)) if isinstance(at, Timestamp) else at
+    )
     if silent:
         question = proofs.silence(twin_id, *silent)
     elif absent:

@@ -5,6 +5,7 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.arguments import moment_of
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import full_option, json_option
@@ -15,23 +16,104 @@ from twinledger.cli.shell.output import (
     print_table,
     time_text,
 )
-from twinledger.cli.shell.rendering import operations_text, value_text
-from twinledger.client import Cursor, Direction, Ledger, Twin, TwinSummary, TwinUpdate
+from twinledger.cli.shell.rendering import operations_text, print_differences, value_text
+from twinledger.client import Cursor, Direction, Ledger, Timestamp, Twin, TwinSummary, TwinUpdate
 from twinledger.ledger.json_form import record_to_json
 
+at_option = click.option(
+    "--at",
+    callback=moment_of,
+    metavar="HEIGHT|TIME",
+    help="As it was at the block of this number (height), or at a time such as 2027-03-01T08:00Z"
+    " or now-2h.",
+)
+_DEVICE_TIME = click.option(
+    "--device-time",
+    is_flag=True,
+    help="Go by when values were observed, not by when the ledger recorded them.",
+)
 
-@click.command(cls=ExampledCommand, example="twinledger twin get pump-7 --devnet D")
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin get pump-7 --devnet D
+twinledger twin get pump-7 --at now-2h --devnet D
+twinledger twin get pump-7 --at 2027-03-01T08:00Z --device-time --devnet D
+""",
+)
 @click.argument("twin_id", metavar="ID")
+@at_option
+@_DEVICE_TIME
 @full_option
 @json_option
 @connection_options
-def get(twin_id: str, full: bool, as_json: bool, connection: Connection) -> None:
+def get(
+    twin_id: str,
+    at: int | Timestamp | None,
+    device_time: bool,
+    full: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
     """Shows a twin: its properties, where each value came from, its relationships and series."""
-    twin = connection.run(lambda ledger: ledger.twins.get(twin_id))
+    twin = connection.run(lambda ledger: ledger.twins.get(twin_id, at=at, device_time=device_time))
     if as_json:
         print_json(twin)
     else:
         _print_twin(twin, full)
+        _note_partial(twin)
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin diff pump-7 now-2h --devnet D
+twinledger twin diff pump-7 100 108 --devnet D
+""",
+)
+@click.argument("twin_id", metavar="ID")
+@click.argument("before", callback=moment_of, metavar="A")
+@click.argument("after", callback=moment_of, required=False, metavar="[B]")
+@_DEVICE_TIME
+@full_option
+@json_option
+@connection_options
+def diff(
+    twin_id: str,
+    before: int | Timestamp,
+    after: int | Timestamp | None,
+    device_time: bool,
+    full: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Shows how a twin changed from A to B, by default to now.
+
+    Each is a block number (height), or a time such as 2027-03-01T08:00Z or now-2h.
+    """
+    result = connection.run(
+        lambda ledger: ledger.twins.diff(twin_id, before, after, device_time=device_time)
+    )
+    if as_json:
+        print_json(result)
+        return
+    states = (result.before, result.after)
+    if not device_time:  # by the devices' time a state is not that of one version
+        click.echo("{} from {} to {}".format(twin_id, *map(_state_text, states)))
+    print_differences(result.differences, full=full)
+    _note_partial(*states)
+
+
+def _state_text(twin: Twin | None) -> str:
+    if twin is None:
+        return "before its creation"
+    return f"version {twin.version} (height {twin.height})"
+
+
+def _note_partial(*twins: Twin | None) -> None:
+    if any(twin and twin.partial for twin in twins):
+        click.echo("Parts that this identity may not read are left out.", err=True)
 
 
 def _print_twin(twin: Twin, full: bool) -> None:
@@ -43,7 +125,7 @@ def _print_twin(twin: Twin, full: bool) -> None:
             ("version", twin.version),
             ("retired", "yes" if twin.retired else "no"),
             ("successor", twin.successor),
-            ("history hash", twin.history_head.hex()),
+            ("history hash", twin.history_head.hex() or None),
             ("at height", twin.height),
         ]
     )

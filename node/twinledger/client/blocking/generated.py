@@ -20,9 +20,11 @@ from twinledger.client.ledger import WINDOW, Ledger
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Change, Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead
+from twinledger.client.reading.past import Moment
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client.records.differences import TwinDiff
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
@@ -181,12 +183,42 @@ class SyncTwins:
             )
         )
 
-    def get(self, twin_id: str, *, timeout_seconds: Seconds | None = None) -> Twin:
-        """Returns a twin, in a state no older than this client's last receipt.
+    def get(
+        self,
+        twin_id: str,
+        *,
+        at: Moment | None = None,
+        device_time: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Twin:
+        """Returns a twin, in a state no older than this client's last receipt, or as it was.
 
         See `Twins.get`.
         """
-        return self._thread.run(self._async.get(twin_id, timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.get(
+                twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds
+            )
+        )
+
+    def diff(
+        self,
+        twin_id: str,
+        before: Moment,
+        after: Moment | None = None,
+        *,
+        device_time: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TwinDiff:
+        """Returns how a twin differs between two heights or times; `after` defaults to now.
+
+        See `Twins.diff`.
+        """
+        return self._thread.run(
+            self._async.diff(
+                twin_id, before, after, device_time=device_time, timeout_seconds=timeout_seconds
+            )
+        )
 
     def list(
         self,
@@ -799,6 +831,13 @@ class SyncLedger:
         See `Ledger.head`.
         """
         return self._thread.run(self._async.head(timeout_seconds=timeout_seconds))
+
+    def height_at(self, at: Moment, *, timeout_seconds: Seconds | None = None) -> int:
+        """Returns the height of the last block at or before a time, proven; a height as it is.
+
+        See `Ledger.height_at`.
+        """
+        return self._thread.run(self._async.height_at(at, timeout_seconds=timeout_seconds))
 
     def linearize(self, *, timeout_seconds: Seconds | None = None) -> int:
         """Makes later reads see every write acknowledged to anyone so far; returns the height.

@@ -6,5 +6,6 @@ Read in this order: ``single_node`` (one question to one node), ``streams`` (str
 another node) and ``plain_reads``; ``light_client`` (the newest certified head) with ``head_file``
 and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams`` and
 ``verified_access``; ``proven_records`` and ``proven_trace`` (from claims to records);
-``agreement`` (reads while certification lags); and ``whole_twins`` (lists with properties).
+``agreement`` (reads while certification lags); ``whole_twins`` (lists with properties); and
+``past`` (twins as they were).
 """

@@ -4,12 +4,18 @@
 """
 
 from collections.abc import AsyncGenerator, Sequence
+from functools import partial
 from typing import Final
 
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import streams
-from twinledger.client.reading.single_node import read_block, read_consortium, read_proposals
+from twinledger.client.reading.single_node import (
+    read_block,
+    read_consortium,
+    read_height_at,
+    read_proposals,
+)
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState, identity_from_message
@@ -39,16 +45,28 @@ class PlainReads:
 
     async def twin(self, twin_id: str, timeout_seconds: float | None) -> Twin:
         """Returns a twin."""
+        return await self.twin_at(twin_id, None, timeout_seconds)
+
+    async def twin_at(
+        self, twin_id: str, height: int | None, timeout_seconds: float | None
+    ) -> Twin:
+        """Returns a twin after a block, by default the newest."""
 
         async def attempt(node: RemoteNode, seconds: float) -> Twin:
             request = twin_service_pb2.GetTwinRequest(
                 twin_id=twin_id,
                 min_height=self._session.seen.height,
+                height=height,
             )
             response = await node.twins.GetTwin(request, timeout=seconds)
             return Twin.from_message(response.twin, response.height)
 
         return await self._session.read(attempt, timeout_seconds)
+
+    async def height_at(self, time_us: int, later: int, timeout_seconds: float | None) -> int:
+        """Returns the last block at or before a time; `later` is a block after that time."""
+        self._session.seen.prove(later)
+        return await self._session.read(partial(read_height_at, time_us=time_us), timeout_seconds)
 
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest

@@ -33,6 +33,7 @@ from twinledger.twins import records
 from twinledger.twins.operations import registry
 from twinledger.twins.records import Origin, Property, Relationship, Series
 from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, SERIES, twin_leaf_kind
+from twinledger.twins.tree import TwinLeaf
 from twinledger.v1 import twin_service_pb2
 
 _HASH_BYTES = 32
@@ -41,15 +42,16 @@ _HASH_BYTES = 32
 def twin_of(claim: TwinClaim | PartsClaim, height: int) -> Twin:
     """Returns the twin of a claim; a claim of kind parts gives a `partial` twin."""
     if isinstance(claim, TwinClaim):
-        return _twin(claim.id, claim.twin.record, claim.leaves, height, partial=False)
+        record = _record(claim.id, claim.twin.record)
+        return twin_with_leaves(record, claim.leaves, height, partial=False)
     (part,) = claim.twins
     leaves = tuple([each.leaf for each in part.leaves])
-    return _twin(part.id, part.record, leaves, height, partial=True)
+    return twin_with_leaves(_record(part.id, part.record), leaves, height, partial=True)
 
 
 def summaries_of(claim: PartsClaim, height: int) -> dict[str, TwinSummary]:
     """Returns the summaries of a claim's twins by id."""
-    return {each.id: _summary(each.id, each.record, height) for each in claim.twins}
+    return {each.id: _summary(_record(each.id, each.record), height) for each in claim.twins}
 
 
 def relationships_of(claim: PartsClaim) -> dict[str, tuple[Relationship, ...]]:
@@ -64,19 +66,19 @@ def relationships_of(claim: PartsClaim) -> dict[str, tuple[Relationship, ...]]:
     }
 
 
-def _twin(
-    twin_id: str,
-    record: bytes,
-    leaves: Iterable[DisclosedLeaf],
+def twin_with_leaves(
+    record: records.TwinRecord,
+    leaves: Iterable[DisclosedLeaf | TwinLeaf],
     height: int,
     *,
     partial: bool,
 ) -> Twin:
+    """Returns the twin of a record and its leaves, which are in order of key."""
     disclosed = [
         (twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY), leaf.key.decode("ascii"), _leaf(leaf))
         for leaf in leaves
     ]
-    return _summary(twin_id, record, height).with_content(
+    return _summary(record, height).with_content(
         (_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
         (_relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP),
         (_series(k, v) for kind, k, v in disclosed if kind is SERIES),
@@ -84,8 +86,11 @@ def _twin(
     )
 
 
-def _summary(twin_id: str, record: bytes, height: int) -> TwinSummary:
-    twin = records.TwinRecord.decode(TwinId(twin_id), record)
+def _record(twin_id: str, raw: bytes) -> records.TwinRecord:
+    return records.TwinRecord.decode(TwinId(twin_id), raw)
+
+
+def _summary(twin: records.TwinRecord, height: int) -> TwinSummary:
     return TwinSummary(
         id=twin.twin_id,
         model=twin.model,
@@ -101,7 +106,7 @@ def _summary(twin_id: str, record: bytes, height: int) -> TwinSummary:
 _RELATIONSHIP = RELATIONSHIP.prefix.decode()
 
 
-def _leaf(leaf: DisclosedLeaf) -> dict[str, Any]:
+def _leaf(leaf: DisclosedLeaf | TwinLeaf) -> dict[str, Any]:
     record: Any = decode(leaf.record)
     return dict(record)
 

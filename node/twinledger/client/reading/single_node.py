@@ -9,6 +9,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.records.chain import Block, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
+from twinledger.client.wire import request
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.ledger import names
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, operator_service_pb2
@@ -38,6 +39,12 @@ async def read_proposals(node: RemoteNode, seconds: float) -> tuple[int, list[Pr
         # A vote signs the change but not its proposer: a crafted name must not hide the change.
         names.identity(each.proposer)
     return response.height, proposals
+
+
+async def read_height_at(node: RemoteNode, seconds: float, time_us: int) -> int:
+    """Returns the height of the last block at or before a time."""
+    message = request(ledger_service_pb2.GetHeightAtRequest, time_us=time_us)
+    return (await node.ledger.GetHeightAt(message, timeout=seconds)).height
 
 
 async def read_block(node: RemoteNode, seconds: float, height: int) -> Block:

@@ -28,6 +28,7 @@ from twinledger.client.reading.single_node import (
     PROPOSALS_MAX,
     read_block,
     read_consortium,
+    read_height_at,
     read_proposals,
 )
 from twinledger.client.records.access import Explanation, TwinPolicy
@@ -86,6 +87,33 @@ class VerifiedReads:
             # Raises the same error with a proof, unless the twin was created just now.
             await verified_access.twin_version(self._light, twin_id, timeout_seconds)
         raise LedgerError(Code.ANSWER_UNPROVEN, f"{twin_id} exists, and its content is refused")
+
+    async def twin_at(self, twin_id: str, height: int, timeout_seconds: float | None) -> Twin:
+        """Returns a twin after a certified block; TWIN_NOT_FOUND and PRUNED are not proven."""
+        question = proofs.readable_twin(twin_id, at=height)
+        answer = await self._light.ask(question, timeout_seconds, at_head=False)
+        return twin_of(answer.claim, height)
+
+    async def height_at(self, time_us: int, later: int, timeout_seconds: float | None) -> int:
+        """Returns the last block at or before a time, proven by its header and the next.
+
+        `later` is a certified block after that time.
+        """
+        self._session.seen.prove(later)
+
+        async def attempt(node: RemoteNode, seconds: float) -> int:
+            height = await read_height_at(node, seconds, time_us)
+            if height < later:
+                first, second = [await self._time_of(height + each, seconds) for each in (0, 1)]
+                if first <= time_us < second:
+                    return height
+            raise LedgerError(Code.ANSWER_UNPROVEN, f"block {height} is not the last of that time")
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def _time_of(self, height: int, seconds: float) -> int:
+        question = proofs.block_transactions(height)
+        return (await self._light.ask(question, seconds, at_head=False)).header.time_us
 
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest

@@ -42,6 +42,23 @@ class Difference:
         return record_to_json(self, before=before, after=after)
 
 
+@dataclass(frozen=True, slots=True)
+class TwinDiff:
+    """Two states of a twin and their differences.
+
+    Attributes:
+        twin_id: The twin.
+        before: The first state; None if the twin did not exist yet.
+        after: The second state, likewise.
+        differences: Those of the parts that this identity may read.
+    """
+
+    twin_id: str
+    before: Twin | None
+    after: Twin | None
+    differences: tuple[Difference, ...]
+
+
 def differences(before: Twin | None, after: Twin | None) -> tuple[Difference, ...]:
     """Returns what differs: first the twin's own fields, then its other parts in order of key.
 

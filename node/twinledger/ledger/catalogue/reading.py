@@ -32,6 +32,23 @@ READING: dict[Code, Entry] = {
         " node.",
         RANGE,
     ),
+    Code.OUTSIDE_LEDGER: Entry(
+        "The ledger has no state at that height or time",
+        "Ask for one between its first block and now. A bare number is a block number (height).",
+        RANGE,
+    ),
+    Code.TWIN_NOT_YET_CREATED: Entry(
+        "The twin did not exist yet",
+        "Ask for a later height or time.",
+        MISSING,
+    ),
+    Code.HISTORY_INCOMPLETE: Entry(
+        "The twin cannot be rebuilt from its history",
+        "Ask by block time for a height that the node keeps. If an update is withheld, ask as an"
+        " admin or auditor, or take the node's word with --unverified. If a block is missing, ask"
+        " a node that has all blocks.",
+        MISSING,
+    ),
     Code.TILE_NOT_FOUND: Entry(
         "The node's public log has no file at that path",
         "Fetch its file `checkpoint` first: it says how large the log is, and so which files"

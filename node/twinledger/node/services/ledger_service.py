@@ -24,6 +24,7 @@ from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, error_message, status_message
 from twinledger.node.services.simulating import simulate
 from twinledger.node.services.visibility import Visibility
+from twinledger.storage.chain.past import height_at
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import READ_ALL
@@ -179,6 +180,12 @@ class LedgerService:
             certificate=certificate.raw if certificate else b"",
             certified_height=certificate.checkpoint.height if certificate else 0,
         )
+
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def get_height_at(self, request: pb.GetHeightAtRequest) -> pb.GetHeightAtResponse:
+        """Returns the height of the last block at or before a time."""
+        with self.chain.snapshot() as state:
+            return pb.GetHeightAtResponse(height=height_at(state, request.time_us))
 
     @rpc(Audience.IDENTITIES, FIELDS)
     def list_evidence(self, _: pb.ListEvidenceRequest) -> pb.ListEvidenceResponse:

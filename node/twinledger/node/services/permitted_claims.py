@@ -64,7 +64,9 @@ class PermittedClaims:
         twin_id = names.twin_id(request.twin_id)
         if not self.visibility.knows(twin_id):
             self.visibility.require_whole()
-        return self.builder.absent_claim(twin_id, _height(request))
+        claim = self.builder.absent_claim(twin_id, _height(request))
+        self.visibility.require_no_neighbour(claim)  # a twin that it knows, before its creation
+        return claim
 
     def history(self, request: pb.HistoryClaim) -> Claim:
         """Returns a passport, without the transactions that the caller may not see."""

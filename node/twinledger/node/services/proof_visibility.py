@@ -15,7 +15,7 @@ from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.node.services.updates import updates_of
 from twinledger.node.services.visibility import Visibility
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.claims import PropertyClaim, StateClaim
+from twinledger.proofs.claims import AbsentClaim, PropertyClaim, StateClaim
 from twinledger.twins.state_kinds import (
     Readers,
     StateLeafKind,
@@ -74,7 +74,7 @@ class ProofVisibility:
                 raise _denied(f"{path} of {twin_id} is hidden from this identity")
         raise _denied("a value that is hidden from this identity")
 
-    def require_no_neighbour(self, claim: StateClaim | PropertyClaim) -> None:
+    def require_no_neighbour(self, claim: StateClaim | PropertyClaim | AbsentClaim) -> None:
         """Refuses a proof of absence that discloses another key, unless the caller may read all."""
         if self.visibility.whole:
             return
@@ -119,7 +119,9 @@ def _authors(raw: bytes) -> Sequence[str]:
         return ()  # a faulty leader can put anything into a block
 
 
-def _absences(claim: StateClaim | PropertyClaim) -> list[bytes]:
+def _absences(claim: StateClaim | PropertyClaim | AbsentClaim) -> list[bytes]:
+    if isinstance(claim, AbsentClaim):
+        return [claim.proof]
     if isinstance(claim, PropertyClaim):
         return [claim.proof] if claim.leaf is None else []
     return [

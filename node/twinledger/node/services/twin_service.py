@@ -11,6 +11,7 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import SortedState
 from twinledger.node.calls.authentication import Caller
 from twinledger.node.calls.methods import (
     FIELDS,
@@ -26,6 +27,8 @@ from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
 from twinledger.node.services.visibility import Visibility
 from twinledger.node.services.watchers import Watcher, Watchers
 from twinledger.queries.trace import Direction, trace
+from twinledger.storage.chain.past import PastLeaves
+from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import Access, Ground
@@ -33,7 +36,7 @@ from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff,
 from twinledger.twins.range_totals import combined, covering_keys, of_periods
 from twinledger.twins.reading import load_twin, properties, relationships, series
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_keys import TWINS
+from twinledger.twins.state_keys import TWINS, twin_key
 from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
@@ -89,8 +92,11 @@ class TwinService:
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
             visibility = Visibility.of(caller, state)
-            twin = _visible_twin(visibility, visibility.load(names.twin_id(request.twin_id)))
-            return serialized(pb.GetTwinResponse(twin=twin, height=state.applied_height or 0))
+            twin = visibility.load(names.twin_id(request.twin_id))
+            if request.HasField("height"):
+                return serialized(_past_twin(visibility, twin.twin_id, request.height))
+            message = _visible_twin(visibility, state, twin)
+            return serialized(pb.GetTwinResponse(twin=message, height=state.applied_height or 0))
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def list_twins(self, request: pb.ListTwinsRequest, caller: Caller) -> pb.ListTwinsResponse:
@@ -233,14 +239,23 @@ def _cursor_after(height: int) -> pb.Cursor:
     return pb.Cursor(height=height, index=WHOLE_BLOCK)
 
 
-def _visible_twin(visibility: Visibility, twin: TwinRecord) -> pb.Twin:
-    every = properties(visibility.state, twin.twin_id)
-    edges = relationships(visibility.state, twin.twin_id)
+def _past_twin(visibility: Visibility, twin_id: TwinId, height: int) -> pb.GetTwinResponse:
+    """Returns a twin after a block, as far as the newest policy lets the caller read it."""
+    raw = ChainProofs(visibility.state).state(twin_key(twin_id), height).value
+    if raw is None:
+        raise LedgerError(Code.TWIN_NOT_FOUND, f"{twin_id} was created after height {height}")
+    leaves, twin = PastLeaves(visibility.state, height), TwinRecord.decode(twin_id, raw)
+    return pb.GetTwinResponse(twin=_visible_twin(visibility, leaves, twin), height=height)
+
+
+def _visible_twin(visibility: Visibility, leaves: SortedState, twin: TwinRecord) -> pb.Twin:
+    every = properties(leaves, twin.twin_id)
+    edges = relationships(leaves, twin.twin_id)
     seen, related = (
         visibility.properties(twin, every),
         visibility.relationships(twin.twin_id, edges),
     )
-    recorded = series(visibility.state, twin.twin_id)
+    recorded = series(leaves, twin.twin_id)
     readable = [each for each in recorded if visibility.reads_series(twin.twin_id, each.name)]
     message = twin_message(twin, seen, related, readable)
     message.partial = (len(seen), len(related), len(readable)) != (

@@ -4,6 +4,6 @@ All of it is derived from the log, so it is never synced. It does not execute bl
 results. State kinds and their indexes come from ``twins.state_kinds``.
 
 Read in this order: ``records`` (the layout), ``reader`` and ``trees`` (reading), ``store``
-(applying blocks, pruning), ``proofs``, ``set_changes`` (the changes of the witness set) and
-``record_names`` (descriptions of records, for audits).
+(applying blocks, pruning), ``past`` (earlier heights), ``proofs``, ``set_changes`` (the changes of
+the witness set) and ``record_names`` (descriptions of records, for audits).
 """

@@ -10,9 +10,10 @@ from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_pr
 from twinledger.ledger.trees.state_proof import End, StateProof, verify_presence
 from twinledger.ledger.trees.state_prover import prove
 from twinledger.ledger.trees.state_tree_page import Branch
+from twinledger.storage.chain.past import PastLeaves, check_kept
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
-from twinledger.twins.records import TwinRecord, written_height
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import (
     LeafPosition,
@@ -71,7 +72,7 @@ class ChainProofs:
                 BAD_REQUEST for a key of a twin's own tree or of no known kind; DATA_DAMAGED.
         """
         state_leaf_kind(key, Code.BAD_REQUEST)
-        self._check_kept(height)
+        check_kept(self._chain, height)
         state_root = self._chain.header(height).state_root
         proof = prove(self._chain, Branch(state_root, height), key)
         if proof.end is not End.LEAF:
@@ -118,10 +119,7 @@ class ChainProofs:
         return ProvenLeaf(twin, leaf, proof)
 
     def _leaves(self, twin_id: TwinId, height: int) -> tuple[TwinLeaf, ...]:
-        trees = self._chain.trees
-        leaves = twin_leaves(lambda prefix: trees.values_at(prefix, height).items(), twin_id)
-        # Leaves that a later block created are not part of it.
-        return tuple(sorted([leaf for leaf in leaves.values() if written_height(leaf) <= height]))
+        return tuple(sorted(twin_leaves(PastLeaves(self._chain, height).scan, twin_id).values()))
 
     def history_root(self, size: int) -> bytes:
         """Returns the root of the history tree of a size.
@@ -153,13 +151,6 @@ class ChainProofs:
         if first == 0:
             raise LedgerError(Code.BAD_REQUEST, "the history tree always has a leaf")
         return consistency_proof(self._chain.trees, first, second)
-
-    def _check_kept(self, height: int) -> None:
-        if height >= self.size:
-            raise LedgerError(Code.HEIGHT_NOT_REACHED, f"height {height} of {self.size - 1}")
-        oldest = self._chain.trees.oldest_height
-        if height < oldest:
-            raise LedgerError(Code.PRUNED, f"the oldest height it keeps is {oldest}")
 
     def _check_sizes(self, first: int, second: int) -> None:
         if second > self.size:

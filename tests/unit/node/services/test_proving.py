@@ -1,6 +1,7 @@
 """A node proves to a caller no more than that caller may read, whatever it requests."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -16,7 +17,7 @@ from tests.unit.proofs.world import Book, witness_key
 from tests.unit.storage.chain.test_twin_proofs import StoredState
 from tests.unit.storage.writing import chain as entries
 from tests.unit.storage.writing import persist
-from twinledger.client import Question
+from twinledger.client import Question, operations
 from twinledger.client import proofs as ask
 from twinledger.consortium.identities import find_identity
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
@@ -227,6 +228,19 @@ def test_the_absence_of_a_twin_is_proven_only_to_readers_of_every_twin(ledger: L
     with refused(Code.TWIN_EXISTS):
         ledger.ask(DEVICE, ask.absent("pump-7"))
     assert ledger.ask(AUDITOR, ask.absent("never-1")).kind == "absent"
+
+
+def test_that_a_twin_did_not_exist_yet_is_not_proven_with_a_neighbour(ledger: Ledger):
+    height, young = ledger.newest.header.height, [f"young-{number}" for number in range(8)]
+    readable = operations.rule("member:maker", [Permission.READ])
+    ledger.commit(*map(operations.create_twin, young), *(operations.put_rule(each, readable) for each in young))
+    ends = set[End]()
+    for twin in young:
+        claim: Any = ledger.ask(AUDITOR, ask.absent(twin, at=height))
+        ends.add(end := StateProof.decode(claim.proof).end)
+        with refused(Code.ACCESS_DENIED) if end is End.OTHER_LEAF else nullcontext():
+            ledger.ask(DEVICE, ask.absent(twin, at=height))
+    assert End.OTHER_LEAF in ends
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,172 @@
+"""Reads twins as they were: from a state that nodes keep, or else rebuilt from their history.
+
+``docs/time-travel.md`` says what each answer rests on.
+"""
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import TypeAlias
+
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.reading.proven_records import twin_with_leaves
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import Twin, TwinUpdate
+from twinledger.client.wire import microseconds
+from twinledger.execution.rebuilding import ByBlockTime, ByDeviceTime, Update
+from twinledger.ledger import names
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.proofs.checking.rendering import time_text
+from twinledger.v1.twin_service_pb2 import GetHistoryRequest
+
+Moment: TypeAlias = int | datetime | Timestamp
+"""A height, or a time: a datetime with a time zone, or a Timestamp."""
+
+_PAGE_SIZE = 500
+
+
+@dataclass(frozen=True, slots=True)
+class Past:
+    """One client's reads of the past, proven if its `reads` are."""
+
+    session: Session
+    reads: Reads
+
+    async def height(self, at: Moment, timeout_seconds: float | None) -> int:
+        """Returns a height that exists, or that of the last block at or before a time.
+
+        Raises:
+            LedgerError: OUTSIDE_LEDGER.
+        """
+        newest = (await self.reads.head(timeout_seconds)).header
+        reach = f"the newest block is {newest.height}, of {time_text(newest.time_us)}"
+        if isinstance(at, int):
+            if at > newest.height:
+                raise LedgerError(Code.OUTSIDE_LEDGER, f"height {at} is in the future; {reach}")
+            return at
+        time_us = _microseconds(at)
+        if time_us < newest.time_us:
+            return await self.reads.height_at(time_us, newest.height, timeout_seconds)
+        if time_us > max(self.session.time.now_us, newest.time_us):
+            detail = f"{time_text(time_us)} is in the future; {reach}"
+            raise LedgerError(Code.OUTSIDE_LEDGER, detail)
+        return newest.height
+
+    async def by_block_time(self, twin_id: str, at: Moment, timeout_seconds: float | None) -> Twin:
+        """Returns a twin after a block.
+
+        Raises:
+            LedgerError: OUTSIDE_LEDGER, TWIN_NOT_FOUND, TWIN_NOT_YET_CREATED, HISTORY_INCOMPLETE.
+        """
+        height = await self.height(at, timeout_seconds)
+        try:
+            return await self.reads.twin_at(twin_id, height, timeout_seconds)
+        except LedgerError as error:
+            if error.code not in (Code.PRUNED, Code.TWIN_NOT_FOUND):
+                raise
+            refusal = error
+        # The history also proves that a twin is younger than the block, and says by how much.
+        try:
+            return await self._at_height(twin_id, height)
+        except LedgerError as error:
+            if error.code is not Code.HISTORY_INCOMPLETE:
+                raise
+            if refusal.code is Code.TWIN_NOT_FOUND:
+                detail = f"{twin_id} was created after height {height}"
+                raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail) from error
+            detail = f"{error.detail}; the node no longer has height {height}: {refusal.detail}"
+            raise LedgerError(error.code, detail) from error
+
+    async def by_device_time(self, twin_id: str, at: Moment | None) -> Twin:
+        """Returns a twin at a time of its devices, by default now, according to its whole history.
+
+        Raises:
+            LedgerError: BAD_REQUEST, TWIN_NOT_FOUND, TWIN_NOT_YET_CREATED, HISTORY_INCOMPLETE.
+        """
+        if isinstance(at, int):
+            raise LedgerError(Code.BAD_REQUEST, f"{at} is a height; a device's time must be a time")
+        time_us = self.session.time.now_us if at is None else _microseconds(at)
+        rebuild = _Rebuild(self.reads, ByDeviceTime(names.twin_id(twin_id), time_us))
+        async with aclosing(self._history(twin_id)) as updates:
+            async for update in updates:
+                await rebuild.add(update)
+        twin = rebuild.twin()
+        if twin is None:
+            detail = f"every update of {twin_id} is dated after {time_text(time_us)}"
+            raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail)
+        return twin
+
+    async def _at_height(self, twin_id: str, height: int) -> Twin:
+        rebuild, created = _Rebuild(self.reads, ByBlockTime(names.twin_id(twin_id))), ""
+        async with aclosing(self._history(twin_id)) as updates:
+            async for update in updates:
+                origin = update.origin
+                if origin.height > height:
+                    created = f"at height {origin.height}, {time_text(origin.block_time_us)}"
+                    break
+                await rebuild.add(update)
+        twin = rebuild.twin()
+        if twin is None:
+            detail = f"{twin_id} was created {created}, after height {height}"
+            raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail)
+        return replace(twin, height=height)
+
+    async def _history(self, twin_id: str) -> AsyncGenerator[TwinUpdate, None]:
+        """Yields a twin's updates, or raises HISTORY_INCOMPLETE at the first that is unknown.
+
+        A node that is trusted withholds only what concerns hidden parts. Otherwise nothing is
+        proven of a withheld update, not even that it lies after the height in question.
+        """
+        request, version = GetHistoryRequest(twin_id=twin_id, page_size=_PAGE_SIZE), 1
+        try:
+            async with aclosing(self.reads.history(request)) as updates:
+                async for update in updates:
+                    if update.withheld and not isinstance(self.reads, PlainReads):
+                        break
+                    yield update
+                    version += 1
+                else:
+                    return
+            gap = "is withheld from this identity"
+        except LedgerError as error:
+            if error.code is not Code.PRUNED:
+                raise
+            gap = "is in a block that no node that answered has"
+        raise LedgerError(Code.HISTORY_INCOMPLETE, f"version {version} of {twin_id} {gap}")
+
+
+@dataclass(slots=True)
+class _Rebuild:
+    """Feeds updates as the SDK reads them to a fold, and returns its twin as the SDK's record."""
+
+    reads: Reads
+    fold: ByBlockTime | ByDeviceTime
+    newest: TwinUpdate | None = None
+    partial: bool = False
+
+    async def add(self, update: TwinUpdate) -> None:
+        self.newest = update
+        self.partial |= update.withheld
+        if update.kind is None and update.withheld:
+            return
+        try:
+            self.fold.add(Update(update.operation, update.operation_index, update.origin))
+        except LedgerError as error:
+            detail = f"this program cannot apply version {update.version} of {update.twin_id}"
+            raise LedgerError(Code.HISTORY_INCOMPLETE, f"{detail} ({error.summary})") from error
+
+    def twin(self) -> Twin | None:
+        rebuilt = self.fold.twin()
+        if rebuilt is None or self.newest is None:
+            return None
+        record, height = rebuilt.record, self.newest.origin.height
+        if self.partial:  # the fold has not seen every update
+            record = replace(record, version=self.newest.version, history_head=b"")
+        return twin_with_leaves(record, rebuilt.leaves, height, partial=self.partial)
+
+
+def _microseconds(time: datetime | Timestamp) -> int:
+    return time.us if isinstance(time, Timestamp) else microseconds(time)
