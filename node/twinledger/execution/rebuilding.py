@@ -20,10 +20,13 @@ from twinledger.ledger.limits import RANGES, Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.untrusted import quoted
-from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.operations.kind import TwinOperationKind
+from twinledger.twins.operations.registry import ParsedOperation, read_operation
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.records import Origin, TwinRecord
-from twinledger.twins.state_kinds import Readers, kind_of, twin_leaves
+from twinledger.twins.state_keys import twin_key
+from twinledger.twins.state_kinds import Readers, kind_of, leaf_position, twin_leaves
+from twinledger.twins.totals import TOTALS
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1.operation_pb2 import Operation
 
@@ -36,8 +39,9 @@ _OWN_FIELDS: Final = ("model", "owner", "retired", "successor_id")
 
 
 class Update(NamedTuple):
-    """A committed operation on the twin, with its position in its transaction and its origin."""
+    """A committed operation on the twin, the version that it made, and where it stands."""
 
+    version: int
     operation: Operation
     operation_index: int
     origin: Origin
@@ -58,18 +62,25 @@ class ByBlockTime:
         self._records: dict[bytes, bytes] = {}
         self._tallies: dict[bytes, int] = {}
 
-    def add(self, update: Update) -> Mapping[bytes, bytes | None]:
-        """Applies the twin's next update and returns the records that it wrote or deleted.
+    def add(self, update: Update) -> None:
+        """Applies the twin's next update. Those about parts that are hidden may be left out.
 
         Raises:
             LedgerError: the operation's own error, if it does not follow from the earlier ones.
         """
-        draft = Overlay(self)
-        kind, value = read_operation(update.operation, _WIDEST_LIMITS)
-        kind.apply(draft, value, _context(update))
-        _merge(self._records, draft.changes)
+        self.apply(read_operation(update.operation, _WIDEST_LIMITS), update)
+
+    def apply(self, operation: ParsedOperation, update: Update) -> dict[bytes, bytes | None]:
+        """Does as `add` with a parsed operation, and returns the leaves' records that changed."""
+        draft, twin = Overlay(self), find_twin(self, self._twin_id)
+        if twin is not None and twin.version != update.version - 1:
+            draft.put(twin_key(self._twin_id), replace(twin, version=update.version - 1).encode())
+        operation.kind.apply(draft, operation.value, _context(update))
+        # Totals are no part of a twin, and grow with every hour.
+        changes = {key: raw for key, raw in draft.changes.items() if not key.startswith(TOTALS)}
+        _merge(self._records, changes)
         _merge(self._tallies, draft.tallies)
-        return draft.changes
+        return {key: raw for key, raw in changes.items() if leaf_position(key, Code.INTERNAL)}
 
     def twin(self) -> Rebuilt | None:
         """Returns the twin, or None before its creation."""
@@ -94,13 +105,15 @@ class ByDeviceTime:
 
     Each part has the value that the ledger stored for the update with the latest time that is not
     after `time_us`; of updates with equal times, the later in the ledger counts. An update's time
-    is its `observed_at`, or else its block's. Model and owner begin as the twin was created.
+    is its `observed_at`, or else its block's. Samples count by their own times. Model and owner
+    begin as the twin was created.
     """
 
     def __init__(self, twin_id: TwinId, time_us: int) -> None:
         self._twin_id = twin_id
         self._time_us = time_us
         self._ledger = ByBlockTime(twin_id)
+        self._exists = False
         self._records: dict[bytes, bytes] = {}
         self._fields: dict[str, Any] = {}
         self._written_us: dict[bytes | str, int] = {}
@@ -108,23 +121,29 @@ class ByDeviceTime:
 
     def add(self, update: Update) -> None:
         """Applies the twin's next update, as `ByBlockTime.add` does."""
+        kind, value = operation = read_operation(update.operation, _WIDEST_LIMITS)
+        if isinstance(kind, TwinOperationKind) and kind.until is not None:
+            earlier = ParsedOperation(kind, kind.until(value, self._time_us))
+            _merge(self._records, self._ledger.apply(earlier, update))
+            return
         before = find_twin(self._ledger, self._twin_id)
-        changes = self._ledger.add(update)
+        changes = self._ledger.apply(operation, update)
         after = load_twin(self._ledger, self._twin_id)
         if before is None:
             self._fields = {name: getattr(after, name) for name in _OWN_FIELDS}
         time_us = update.origin.effective_time_us
         if time_us > self._time_us:
             return
+        self._exists = True
         _merge(self._records, {k: v for k, v in changes.items() if self._claims(k, time_us)})
         for name in _OWN_FIELDS:
-            value = getattr(after, name)
-            if value != getattr(before or after, name) and self._claims(name, time_us):
-                self._fields[name] = value
+            content = getattr(after, name)
+            if content != getattr(before or after, name) and self._claims(name, time_us):
+                self._fields[name] = content
 
     def twin(self) -> Rebuilt | None:
         """Returns the twin, or None if every update is later. Its version is the newest added."""
-        if not self._written_us:
+        if not (self._exists or self._records):
             return None
         record = replace(load_twin(self._ledger, self._twin_id), **self._fields)
         return _rebuilt(record, self._records)

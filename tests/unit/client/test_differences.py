@@ -10,6 +10,7 @@ from twinledger.client import (
     PropertyValue,
     Relationship,
     Section,
+    Series,
     Timestamp,
     Twin,
 )
@@ -63,6 +64,15 @@ def test_a_value_that_was_written_again_is_no_difference() -> None:
     assert differences(pump(flow=1), replace(BARE, version=2, height=9, properties=(again,))) == ()
 
 
+def test_a_series_differs_by_its_count_or_its_latest_sample() -> None:
+    heat = Series("heat", 2, 10, 20, 1.5, ORIGIN)
+    late = replace(heat, count=3)
+    last = {"time": {"$time_us": 20}, "value": 1.5}
+    assert rows(replace(BARE, series=(heat,)), replace(BARE, series=(late,))) == [
+        ("telemetry/heat", "changed", {"count": 2, **last}, {"count": 3, **last})
+    ]
+
+
 def test_all_of_a_new_twin_is_added() -> None:
     assert rows(None, pump(flow=1)) == [
         ("owner", "added", None, "utility"),
@@ -71,6 +81,6 @@ def test_all_of_a_new_twin_is_added() -> None:
 
 
 def test_every_field_of_a_twin_is_compared_or_left_out_on_purpose() -> None:
-    compared = {"owner", "model", "retired", "successor", "properties", "relationships"}
+    compared = {"owner", "model", "retired", "successor", "properties", "relationships", "series"}
     left_out = {"id", "version", "history_head", "height", "partial"}
     assert {each.name for each in fields(Twin)} == compared | left_out

@@ -1,5 +1,6 @@
 """A twin that is rebuilt from its updates is the twin that execution stored."""
 
+import pickle
 import random
 from collections.abc import Iterator
 from dataclasses import replace
@@ -11,6 +12,7 @@ from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain, replace_
 from tests.unit.execution.twin_traffic import LIMITS, TwinTraffic, populated
 from tests.unit.ledger.refusals import refused
 from twinledger.client import operations as op
+from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.consensus import EntryKind
 from twinledger.execution.rebuilding import ByBlockTime, ByDeviceTime, Rebuilt, Update
@@ -25,6 +27,8 @@ from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import twin_leaves
+from twinledger.twins.totals import HOUR_US
+from twinledger.v1.telemetry_pb2 import Record
 
 PUMP = TwinId("pump-7")
 
@@ -42,7 +46,7 @@ class RecordingChain(Chain):
         done = super().execute(payload, term, kind)
         block = StoredBlock(done.header.encode(), kind, payload, tuple(done.receipts), ())
         for each in map(TwinUpdate.from_message, updates_of(block)):
-            update = Update(each.operation, each.operation_index, each.origin)
+            update = Update(each.version, each.operation, each.operation_index, each.origin)
             self.updates.append((TwinId(each.twin_id), update))
         return done
 
@@ -169,3 +173,29 @@ def test_owner_and_retirement_follow_their_own_times() -> None:
         ("utility", True),
         ("maker", True),
     ]
+
+
+def recording(*times_us: int) -> op.Operation:
+    batch: Any = {"series": "heat", "times_us": times_us, "doubles": [t / 2 for t in times_us]}
+    return op.Operation(record=Record(twin_id=PUMP, batches=[batch], observed_at_us=1))
+
+
+def test_samples_count_by_their_own_times() -> None:
+    updates = history(op.create_twin(PUMP), recording(10, 20, 30), recording(15, 40))
+    assert at_device_time(updates, 9) is None
+    for time, count, latest in ((10, 1, 10), (19, 2, 15), (25, 3, 20), (40, 5, 40)):
+        twin = at_device_time(updates, time)
+        assert twin is not None
+        (series,) = twin_with_leaves(*twin, 0, partial=False).series
+        assert (series.count, series.latest_us, series.value) == (count, latest, latest / 2)
+
+
+@pytest.mark.parametrize("fold", [ByBlockTime(PUMP), ByDeviceTime(PUMP, START_US)])
+def test_memory_does_not_grow_with_the_history(fold: ByBlockTime | ByDeviceTime) -> None:
+    change = op.update_twin(PUMP, increment={"starts": 1})
+    later = [each for hour in range(40) for each in (change, recording(hour * HOUR_US))]
+    sizes = []
+    for update in history(op.create_twin(PUMP), *later):
+        fold.add(update)
+        sizes.append(len(pickle.dumps(fold)))
+    assert sizes[-1] < sizes[10] + 50

@@ -153,7 +153,9 @@ class _Rebuild:
         if update.kind is None and update.withheld:
             return
         try:
-            self.fold.add(Update(update.operation, update.operation_index, update.origin))
+            self.fold.add(
+                Update(update.version, update.operation, update.operation_index, update.origin)
+            )
         except LedgerError as error:
             detail = f"this program cannot apply version {update.version} of {update.twin_id}"
             raise LedgerError(Code.HISTORY_INCOMPLETE, f"{detail} ({error.summary})") from error

@@ -7,8 +7,9 @@ from typing import Any
 
 from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PropertyValue
-from twinledger.ledger.canonical import encode
+from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.twins.state_keys import series_leaf_key
 
 
 class DifferenceKind(StrEnum):
@@ -25,9 +26,10 @@ class Difference:
 
     Attributes:
         key: The part: `owner`, `model`, `retired`, `successor`, or a key as in proofs, such as
-            `reported/flow`, `desired/flow` or `relationship/feeds/tank-1`.
+            `reported/flow`, `relationship/feeds/tank-1` or `telemetry/temperature`.
         kind: Whether it was added, removed or changed.
-        before: Its value in the first state; None if it was added. A relationship's is True.
+        before: Its value in the first state; None if it was added. A relationship's is True; a
+            series' is a map of its `count` and its latest sample's `time` and `value`.
         after: Its value in the second state; None if it was removed.
     """
 
@@ -94,3 +96,6 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
     yield from ((key, value) for key, value in own.items() if value)
     yield from ((f"{each.section}/{each.path}", each.value) for each in twin.properties)
     yield from ((f"relationship/{each.name}/{each.target_id}", True) for each in twin.relationships)
+    for series in twin.series:
+        last = {"count": series.count, "time": Timestamp(series.latest_us), "value": series.value}
+        yield series_leaf_key(series.name), last

@@ -32,10 +32,13 @@ class TwinOperationKind(OperationKind[M, V]):
     Attributes:
         disclose: Returns the message as a viewer may see it: whole, as a copy with less in it, or
             None if it is withheld. The viewer is known to see the twin.
+        until: For a kind whose content has times of its own: returns the value with only the
+            content up to a time. Reads by the devices' time use it instead of ``observed_at_us``.
     """
 
     disclose: Callable[[M, Viewer], M | None]
     may_end_keys: bool = False
+    until: Callable[[V, int], V] | None = None
 
 
 def disclose_whole(message: M, _viewer: Viewer) -> M:

@@ -7,7 +7,8 @@ only write learns nothing about them.
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from bisect import bisect_right
+from dataclasses import dataclass, replace
 from operator import le
 from typing import Any, Final
 
@@ -234,6 +235,15 @@ def _record_work(operation: Record, authors: int) -> int:
     return work
 
 
+def _samples_until(operation: Record, time_us: int) -> Record:
+    batches = [
+        Batch(batch.series, batch.times_us[:count], batch.values[:count])
+        for batch in operation.batches
+        if (count := bisect_right(batch.times_us, time_us))
+    ]
+    return replace(operation, batches=tuple(batches))
+
+
 def _disclose_record(message: telemetry_pb2.Record, viewer: Viewer) -> telemetry_pb2.Record | None:
     twin_id = TwinId(message.twin_id)
     readable = [
@@ -261,5 +271,6 @@ KINDS: Final = (
         work=110,
         extra_work=_record_work,
         disclose=_disclose_record,
+        until=_samples_until,
     ),
 )

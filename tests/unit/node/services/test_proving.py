@@ -233,7 +233,10 @@ def test_the_absence_of_a_twin_is_proven_only_to_readers_of_every_twin(ledger: L
 def test_that_a_twin_did_not_exist_yet_is_not_proven_with_a_neighbour(ledger: Ledger):
     height, young = ledger.newest.header.height, [f"young-{number}" for number in range(8)]
     readable = operations.rule("member:maker", [Permission.READ])
-    ledger.commit(*map(operations.create_twin, young), *(operations.put_rule(each, readable) for each in young))
+    ledger.commit(
+        *map(operations.create_twin, young),
+        *(operations.put_rule(each, readable) for each in young),
+    )
     ends = set[End]()
     for twin in young:
         claim: Any = ledger.ask(AUDITOR, ask.absent(twin, at=height))
