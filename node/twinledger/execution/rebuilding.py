@@ -20,6 +20,7 @@ from twinledger.ledger.limits import RANGES, Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.untrusted import quoted
+from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import ParsedOperation, read_operation
 from twinledger.twins.reading import find_twin, load_twin
@@ -54,10 +55,24 @@ class Rebuilt(NamedTuple):
     leaves: list[TwinLeaf]
 
 
+class ModelNeededError(Exception):
+    """An update had no effect, because `models` lacks the record at `key`."""
+
+    def __init__(self, key: bytes) -> None:
+        super().__init__(key)
+        self.key = key
+
+
 class ByBlockTime:
-    """A twin after the updates that were added so far. It is also the state that they run on."""
+    """A twin after the updates that were added so far. It is also the state that they run on.
+
+    Attributes:
+        models: The state's records of the models that were needed. They never change, so those of
+            today will do.
+    """
 
     def __init__(self, twin_id: TwinId) -> None:
+        self.models: dict[bytes, bytes | None] = {}
         self._twin_id = twin_id
         self._records: dict[bytes, bytes] = {}
         self._tallies: dict[bytes, int] = {}
@@ -66,6 +81,7 @@ class ByBlockTime:
         """Applies the twin's next update. Those about parts that are hidden may be left out.
 
         Raises:
+            ModelNeededError: add the model and repeat the call.
             LedgerError: the operation's own error, if it does not follow from the earlier ones.
         """
         self.apply(read_operation(update.operation, _WIDEST_LIMITS), update)
@@ -88,7 +104,11 @@ class ByBlockTime:
         return None if record is None else _rebuilt(record, self._records)
 
     def get(self, key: bytes) -> bytes | None:
-        """Returns a record of the twin, or raises INTERNAL for any other key."""
+        """Returns a record of the twin or of a model, or raises INTERNAL for any other key."""
+        if key.startswith(COMPILED_MODELS):
+            if key not in self.models:
+                raise ModelNeededError(key)
+            return self.models[key]
         kind = kind_of(key, Code.INTERNAL)
         twin_id = key[len(kind.prefix) :].partition(b"/")[0]
         if kind.readers not in _OF_ONE_TWIN or twin_id != self._twin_id.encode():
@@ -113,6 +133,7 @@ class ByDeviceTime:
         self._twin_id = twin_id
         self._time_us = time_us
         self._ledger = ByBlockTime(twin_id)
+        self.models = self._ledger.models
         self._exists = False
         self._records: dict[bytes, bytes] = {}
         self._fields: dict[str, Any] = {}

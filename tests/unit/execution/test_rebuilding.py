@@ -23,6 +23,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.node.services.updates import updates_of
 from twinledger.storage.chain.reader import StoredBlock
+from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.reading import load_twin
@@ -74,7 +75,9 @@ def compare_at_every_height(seed: int) -> Iterator[str]:
         chain.newest = chain.execute(traffic.block(chain, 25))
         chain.state.take(chain.newest)
         for twin_id, update in chain.updates:
-            rebuilt.setdefault(twin_id, ByBlockTime(twin_id)).add(update)
+            fold = rebuilt.setdefault(twin_id, ByBlockTime(twin_id))
+            fold.models.update(chain.state.scan(COMPILED_MODELS))
+            fold.add(update)
             yield str(update.operation.WhichOneof("kind"))
         chain.updates.clear()
         for twin_id, each in rebuilt.items():

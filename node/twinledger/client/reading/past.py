@@ -15,7 +15,7 @@ from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.wire import microseconds
-from twinledger.execution.rebuilding import ByBlockTime, ByDeviceTime, Update
+from twinledger.execution.rebuilding import ByBlockTime, ByDeviceTime, ModelNeededError, Update
 from twinledger.ledger import names
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -71,14 +71,14 @@ class Past:
         # The history also proves that a twin is younger than the block, and says by how much.
         try:
             return await self._at_height(twin_id, height)
-        except LedgerError as error:
-            if error.code is not Code.HISTORY_INCOMPLETE:
+        except LedgerError as gap:
+            if gap.code is not Code.HISTORY_INCOMPLETE:
                 raise
             if refusal.code is Code.TWIN_NOT_FOUND:
                 detail = f"{twin_id} was created after height {height}"
-                raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail) from error
-            detail = f"{error.detail}; the node no longer has height {height}: {refusal.detail}"
-            raise LedgerError(error.code, detail) from error
+                raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail) from gap
+            detail = f"{gap.detail}; the node no longer has height {height}: {refusal.detail}"
+            raise LedgerError(gap.code, detail) from gap
 
     async def by_device_time(self, twin_id: str, at: Moment | None) -> Twin:
         """Returns a twin at a time of its devices, by default now, according to its whole history.
@@ -140,7 +140,7 @@ class Past:
 
 @dataclass(slots=True)
 class _Rebuild:
-    """Feeds updates as the SDK reads them to a fold, and returns its twin as the SDK's record."""
+    """Feeds a fold with updates and the models they need, and returns its twin as the SDK's."""
 
     reads: Reads
     fold: ByBlockTime | ByDeviceTime
@@ -152,13 +152,21 @@ class _Rebuild:
         self.partial |= update.withheld
         if update.kind is None and update.withheld:
             return
+        while key := self._try(update):
+            self.fold.models[key] = await self.reads.state_record(key)
+
+    def _try(self, update: TwinUpdate) -> bytes | None:
+        """Applies an update, or returns the state key of a model that it needs first."""
         try:
             self.fold.add(
                 Update(update.version, update.operation, update.operation_index, update.origin)
             )
+        except ModelNeededError as needed:
+            return needed.key
         except LedgerError as error:
             detail = f"this program cannot apply version {update.version} of {update.twin_id}"
             raise LedgerError(Code.HISTORY_INCOMPLETE, f"{detail} ({error.summary})") from error
+        return None
 
     def twin(self) -> Twin | None:
         rebuilt = self.fold.twin()

@@ -5,8 +5,9 @@
 
 from collections.abc import AsyncGenerator, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
+from twinledger.client import proofs
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import streams
@@ -30,6 +31,8 @@ from twinledger.client.records.twins import (
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.claims import StateClaim
 from twinledger.twins.range_totals import Totals
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
@@ -67,6 +70,17 @@ class PlainReads:
         """Returns the last block at or before a time; `later` is a block after that time."""
         self._session.seen.prove(later)
         return await self._session.read(partial(read_height_at, time_us=time_us), timeout_seconds)
+
+    async def state_record(self, key: bytes) -> bytes | None:
+        """Returns the newest record at a key of the state tree, from a proof left unchecked."""
+        request = proofs.state([key]).to_message(0)
+        request.settled = True
+
+        async def attempt(node: RemoteNode, seconds: float) -> bytes | None:
+            claim = Bundle.decode((await node.ledger.Prove(request, timeout=seconds)).bundle).claim
+            return cast("StateClaim", claim).values[0].value
+
+        return await self._session.read(attempt)
 
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest

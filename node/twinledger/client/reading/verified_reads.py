@@ -115,6 +115,10 @@ class VerifiedReads:
         question = proofs.block_transactions(height)
         return (await self._light.ask(question, seconds, at_head=False)).header.time_us
 
+    async def state_record(self, key: bytes) -> bytes | None:
+        """Returns the newest record at a key of the state tree."""
+        return (await self._light.state([key], None))[0][key]
+
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest
     ) -> AsyncGenerator[TwinSummary, None]:

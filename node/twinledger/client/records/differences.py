@@ -97,5 +97,5 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
     yield from ((f"{each.section}/{each.path}", each.value) for each in twin.properties)
     yield from ((f"relationship/{each.name}/{each.target_id}", True) for each in twin.relationships)
     for series in twin.series:
-        last = {"count": series.count, "time": Timestamp(series.latest_us), "value": series.value}
-        yield series_leaf_key(series.name), last
+        key, time = series_leaf_key(series.name), Timestamp(series.latest_us)
+        yield key, {"count": series.count, "time": time, "value": series.value}

@@ -237,7 +237,7 @@ def _record_work(operation: Record, authors: int) -> int:
 
 def _samples_until(operation: Record, time_us: int) -> Record:
     batches = [
-        Batch(batch.series, batch.times_us[:count], batch.values[:count])
+        replace(batch, times_us=batch.times_us[:count], values=batch.values[:count])
         for batch in operation.batches
         if (count := bisect_right(batch.times_us, time_us))
     ]
