@@ -11,7 +11,6 @@ from twinledger.dtdl import language
 from twinledger.dtdl.language import Dialect, Form, Key
 from twinledger.dtdl.literals import as_list, read_id, read_label, read_literal
 from twinledger.dtdl.problems import Position, Report, Rule, RuleError, cite
-from twinledger.ledger.json_form import join
 
 # Bounds the recursion. The limits of DTDL keep a valid document below 40.
 _NESTING_MAX: Final = 64
@@ -86,12 +85,12 @@ class ElementReader:
             keyword = "@type"
             class_name, semantic_type, informal = _read_types(content, key, dialect)
         except RuleError as error:  # without these two, nothing else in it has a meaning
-            self._report.add(position.at(join(position.path, keyword)), error.rule, error.message)
+            self._report.add(position.key(keyword), error.rule, error.message)
             return None
         element = Element(class_name, dialect, position, "", semantic_type)
         self.elements.append(element)
         if "@id" in content or key.needs_id:
-            with self._report.at(position.at(join(position.path, "@id"))):
+            with self._report.at(position.key("@id")):
                 element.id = _read_own_id(content, class_name, dialect)
         self._read_keys(element, content, informal, depth_left)
         return element
@@ -108,7 +107,7 @@ class ElementReader:
             name = dialect.terms.get(spelling, spelling)
             if name not in keys and _is_ignored(name, dialect, informal):
                 continue
-            position = element.position.at(join(element.position.path, spelling))
+            position = element.position.key(spelling)
             with self._report.at(position):
                 if name not in keys:
                     hint = _hint(name, keys, dialect)
@@ -155,7 +154,7 @@ def _positioned(content: Any, position: Position) -> Iterator[tuple[Any, Positio
         yield content, position
         return
     for index, value in enumerate(content):
-        yield value, position.at(f"{position.path}[{index}]")
+        yield value, position.item(index)
 
 
 def _read_context(content: Any, outer: Dialect | None) -> Dialect:

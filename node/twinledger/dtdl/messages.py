@@ -1,12 +1,15 @@
 """Writes a checked interface as a `Model` message."""
 
 from functools import partial
+from typing import Final
 
 from twinledger.dtdl.elements import Element, Reference
-from twinledger.dtdl.language import INTERFACE_BYTES_MAX
 from twinledger.dtdl.problems import Rule, RuleError
 from twinledger.ledger.values import to_wire
+from twinledger.twins.models.definition import DEFINITION_BYTES_MAX
 from twinledger.v1 import model_pb2 as pb
+
+_TEXT_OVERHEAD: Final = 4  # a canonical value also holds the name of the field, which is no shorter
 
 
 def to_message(interface: Element) -> pb.Model:
@@ -28,7 +31,7 @@ class _Writer:
     def __init__(self) -> None:
         self._schemas: list[pb.ComplexSchema] = []
         self._positions: dict[Element, int] = {}
-        self._characters = 0
+        self._size = 0
 
     def model(self, interface: Element) -> pb.Model:
         contents = [self._content(each) for each in interface.children("contents")]
@@ -106,7 +109,7 @@ class _Writer:
         return pb.EnumValue(name=name, value=to_wire(value), labels=self._labels(element))
 
     def _labels(self, element: Element) -> pb.Labels | None:
-        self._count(element.literals.get("name", ""))
+        self._count(element.literals.get("name", element.id))
         display_name, description = (
             [
                 pb.LocalText(language=self._count(language), text=self._count(text))
@@ -120,7 +123,7 @@ class _Writer:
 
     def _count(self, text: str) -> str:
         """Returns a text. A shared field is copied at each use, so copies must be bounded."""
-        self._characters += len(text)
-        if self._characters > INTERFACE_BYTES_MAX:
+        self._size += len(text) + _TEXT_OVERHEAD
+        if self._size > DEFINITION_BYTES_MAX:
             raise RuleError(Rule.CAPACITY, "its names and texts are longer than a model can be")
         return text

@@ -21,14 +21,16 @@ from twinledger.dtdl.problems import (
     RuleError,
     cite,
 )
-from twinledger.dtdl.structure import check_structure
+from twinledger.dtdl.structure import check_structure, check_text_size
 from twinledger.ledger import json_form
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.models import CompiledModel, Definition, compile_model, read_model
 from twinledger.v1.model_pb2 import Model
 
 DOCUMENT_BYTES_MAX: Final = 4 * 2**20
 """Parsed JSON can take 30 times the memory of its text."""
+MODELS_MAX: Final = 5_000
+"""Of one call. A line that only extends a large model compiles to a large model too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,26 +51,50 @@ class Parsed:
 
 
 def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> Parsed:
-    """Translates DTDL documents into models. No content makes it raise.
+    """Translates DTDL documents into models. No content of a document makes it raise.
 
     Args:
         documents: The JSON text of each, under a name for problems, such as its file's.
         known: Registered models that the documents may build on, with all that those build on.
+
+    Raises:
+        LedgerError: A known model is not one that a ledger registers.
     """
     report = Report()
-    missing: list[str] = []
+    definitions = {each.id: read_model(each) for each in known}
+    missing: tuple[str, ...] = ()
     with suppress(EnoughProblemsError):
-        reader = ElementReader(report)
-        for name, text in documents.items():
-            with report.at(Position(name)):
-                reader.read_document(_read_json(text), Position(name))
+        interfaces = _read_interfaces(documents, report)
+        models = {}
+        for model_id, interface in interfaces.items():
+            with report.at(interface.position):
+                models[model_id] = to_message(interface)
+                definitions[model_id] = _definition(models[model_id])
+        needed = dict.fromkeys(each for one in definitions.values() for each in one.needs)
+        missing = tuple(each for each in needed if not (each in definitions or each in interfaces))
+        order = [] if report.problems else _compile(interfaces, definitions, report)
         if not report.problems:
-            check_structure(reader.elements, report)
-        if not report.problems:
-            models = _models(reader.elements, {each.id: each for each in known}, report, missing)
-            if not report.problems:
-                return Parsed(models)
-    return Parsed(problems=tuple(report.problems), missing=tuple(missing))
+            return Parsed(tuple(models[model_id] for model_id in order if model_id in models))
+    return Parsed(problems=tuple(report.problems), missing=missing)
+
+
+def _read_interfaces(documents: Mapping[str, bytes | str], report: Report) -> dict[str, Element]:
+    """Returns the interfaces by their ids; none if there are problems."""
+    reader = ElementReader(report)
+    for name, text in documents.items():
+        with report.at(Position(name)):
+            first = len(reader.elements)
+            content = _read_json(text)
+            reader.read_document(content, Position(name))
+            if isinstance(content, dict):
+                check_text_size(reader.elements[first:], len(text.strip()))
+    interfaces = [each for each in reader.elements if each.class_name == "Interface"]
+    if len(interfaces) > MODELS_MAX:
+        message = f"at most {MODELS_MAX:,} models are checked together"
+        report.add(interfaces[MODELS_MAX].position, Rule.CAPACITY, message)
+    if not report.problems:
+        check_structure(reader.elements, report)
+    return {} if report.problems else {each.id: each for each in interfaces}
 
 
 def _read_json(text: bytes | str) -> Any:
@@ -80,32 +106,63 @@ def _read_json(text: bytes | str) -> Any:
     except UnicodeDecodeError as error:
         raise RuleError(Rule.JSON, f"byte {error.start} is not UTF-8") from None
     except LedgerError as error:
-        raise RuleError(Rule.JSON, printable(error.message.removesuffix("."))) from None
+        details = {
+            Code.NOT_FINITE: f"JSON has no {error.detail}",
+            Code.BAD_VALUE: "a number has hundreds of digits",
+        }
+        raise RuleError(Rule.JSON, details.get(error.code, error.detail)) from None
 
 
-def _needs(model: Model) -> list[str]:
-    return [*model.extends, *(each.component for each in model.contents if each.component)]
-
-
-def _models(
-    elements: list[Element], known: Mapping[str, Model], report: Report, missing: list[str]
-) -> tuple[Model, ...]:
-    interfaces = {each.id: each for each in elements if each.class_name == "Interface"}
-    models = dict(known)
-    for interface in interfaces.values():
-        with report.at(interface.position):
-            models[interface.id] = to_message(interface)
-    graph = {model_id: _needs(model) for model_id, model in models.items()}
-    needed = dict.fromkeys(each for needs in graph.values() for each in needs)
-    missing += [each for each in needed if each not in models and each not in interfaces]
-    for element in elements:
-        for link in (link for links in element.links.values() for link in links):
-            if isinstance(link, Reference) and link.id not in known:
-                report.add(link.position, Rule.MISSING, f"the model {cite(link.id)} is not there")
+def _definition(model: Model) -> Definition:
     try:
-        order = list(TopologicalSorter(graph).static_order())
-    except CycleError as error:
-        interface = next(interfaces[each] for each in error.args[1] if each in interfaces)
-        report.add(interface.position, Rule.CYCLE, "a known model that it builds on builds on it")
-        return ()
-    return tuple(models[each] for each in order if each in interfaces and each in models)
+        return read_model(model)
+    except LedgerError as error:  # it is valid DTDL by now, so this is a limit of the ledger
+        raise RuleError(Rule.CAPACITY, error.detail) from None
+
+
+def _compile(
+    interfaces: Mapping[str, Element], definitions: Mapping[str, Definition], report: Report
+) -> list[str]:
+    """Compiles the models as the ledger will, and returns their ids in that order."""
+    graph = {model_id: definition.needs for model_id, definition in definitions.items()}
+    try:
+        order = [each for each in TopologicalSorter(graph).static_order() if each in graph]
+    except CycleError as error:  # `check_structure` saw none, so it leads through a known model
+        model_id = min(error.args[1], key=lambda each: each not in interfaces)
+        message = "it builds on a registered model that builds on it"
+        report.add(_position(interfaces, model_id, "extends"), Rule.CYCLE, message)
+        return []
+    compiled: dict[str, CompiledModel] = {}
+    for model_id in order:
+        lacking = [each for each in dict.fromkeys(graph[model_id]) if each not in compiled]
+        for each in lacking:
+            if each not in graph:  # otherwise that one has a problem of its own
+                message = f"the model {cite(each)} is not there"
+                report.add(_position(interfaces, model_id, each), Rule.MISSING, message)
+        if lacking:
+            continue
+        try:
+            compiled[model_id] = compile_model(definitions[model_id], compiled.get)
+        except LedgerError as error:
+            if error.code is Code.MODEL_TOO_LARGE:
+                report.add(_position(interfaces, model_id, ""), Rule.CAPACITY, error.detail)
+            else:
+                part, _, message = error.detail.removeprefix(f"in {model_id}, ").partition(": ")
+                report.add(_position(interfaces, model_id, part), Rule.MODEL, message)
+    return order
+
+
+def _position(interfaces: Mapping[str, Element], model_id: str, part: str) -> Position:
+    """Returns where a model has the content of this name, or refers to the model of this id."""
+    interface = interfaces.get(model_id)
+    if interface is None:
+        return Position("", model_id)
+    contents = interface.children("contents")
+    links = [link for each in contents for link in each.links.get("schema", ())]
+    for link in (*interface.links.get("extends", ()), *links):
+        if isinstance(link, Reference) and link.id == part:
+            return link.position
+    for content in contents:
+        if content.literals["name"] == part:
+            return content.position
+    return interface.position.key("extends") if part else interface.position  # it is inherited

@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import StrEnum, auto
 from typing import Final
 
+from twinledger.ledger.json_form import join
 from twinledger.ledger.untrusted import printable, quoted, shortened
 
 PROBLEMS_MAX: Final = 50
@@ -111,9 +112,13 @@ class Position:
     model: str = ""
     path: str = ""
 
-    def at(self, path: str) -> "Position":
-        """Returns the position of another path in the same interface."""
-        return replace(self, path=path)
+    def key(self, name: str) -> "Position":
+        """Returns the position of a key of the object here."""
+        return Position(self.document, self.model, join(self.path, name))
+
+    def item(self, index: int) -> "Position":
+        """Returns the position of an item of the list here."""
+        return Position(self.document, self.model, f"{self.path}[{index}]")
 
 
 class RuleError(Exception):

@@ -12,7 +12,7 @@ from twinledger.dtdl import language
 from twinledger.dtdl.elements import Element, Reference
 from twinledger.dtdl.language import Key
 from twinledger.dtdl.problems import Report, Rule, RuleError, cite
-from twinledger.ledger.json_form import join
+from twinledger.ledger.names import SEGMENT_LENGTH_MAX
 
 
 def check_structure(elements: Sequence[Element], report: Report) -> None:
@@ -36,6 +36,20 @@ def check_structure(elements: Sequence[Element], report: Report) -> None:
         with report.at(element.position):
             _check_values(element)
             _check_limits(element, measures[element])
+        for content in element.children("contents"):
+            _check_usable_name(content, report)
+
+
+def check_text_size(elements: Sequence[Element], size: int) -> None:
+    """Applies DTDL 3's limit on the text of an interface, if a document is just that one.
+
+    JSON is read without offsets, so the sizes of several are not known. The ledger's own limit on
+    a model is far lower, and leaves out only comments, ids and white space.
+    """
+    versions = [each.dialect.version for each in elements if each.class_name == "Interface"]
+    if versions == [language.V3] and size > language.INTERFACE_BYTES_MAX:
+        limit = language.INTERFACE_BYTES_MAX
+        raise RuleError(Rule.LIMIT, f"the text of an interface may have {limit:,} bytes")
 
 
 def _key(element: Element, name: str) -> Key:
@@ -97,11 +111,18 @@ def _check_unique(element: Element, report: Report) -> None:
             for index, child in enumerate(element.children(name)):
                 value = child.literals[unique]
                 if value in seen:
-                    position = element.position.at(f"{join(element.position.path, name)}[{index}]")
+                    position = element.position.key(name).item(index)
                     report.add(
                         position, Rule.UNIQUE, f"the {unique} {cite(str(value))} occurs twice"
                     )
                 seen.add(value)
+
+
+def _check_usable_name(content: Element, report: Report) -> None:
+    """Refuses a content that could be registered, but that no operation could name."""
+    if len(content.literals["name"]) > SEGMENT_LENGTH_MAX:
+        message = f"operations can name only contents of up to {SEGMENT_LENGTH_MAX} characters"
+        report.add(content.position.key("name"), Rule.CAPACITY, message)
 
 
 def _check_values(element: Element) -> None:

@@ -13,6 +13,7 @@ import base64
 import dataclasses
 import json
 import math
+from collections import Counter
 from collections.abc import Collection, Mapping
 from enum import Enum, Flag
 from functools import cache
@@ -26,6 +27,7 @@ from twinledger.ledger import values
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, MAX_DEPTH, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.untrusted import excerpt
 
 M = TypeVar("M", bound=Message)
 
@@ -226,7 +228,8 @@ def _refuse_constant(name: str) -> NoReturn:
 def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     entries = dict(pairs)
     if len(entries) != len(pairs):
-        raise ValueError("an object has a key twice")
+        ((key, _),) = Counter(key for key, _ in pairs).most_common(1)
+        raise ValueError(f"an object has the key {excerpt(key)} twice")
     return entries
 
 

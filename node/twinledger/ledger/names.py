@@ -24,7 +24,8 @@ _TWIN_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
 _MODEL = re.compile(r"[ -~]{0,128}")
 _NAME = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _IDENTITY = re.compile(r"[A-Za-z0-9._-]{1,64}/[A-Za-z0-9._-]{1,64}")
-_SEGMENT = r"[A-Za-z0-9_.-]{1,64}"
+SEGMENT_LENGTH_MAX = 64
+_SEGMENT = rf"[A-Za-z0-9_.-]{{1,{SEGMENT_LENGTH_MAX}}}"
 _PATH = re.compile(rf"{_SEGMENT}(?:/{_SEGMENT})*")
 _RELATIONSHIP = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,63}(?:\.[A-Za-z][A-Za-z0-9_]{0,63})?")
 """The part before a dot names a component of the twin's model."""
