@@ -119,6 +119,13 @@ class Access:
             self.decide(caller, Permission.READ, path).allowed for path in (WHOLE_TWIN, *granted)
         )
 
+    def reads_all(self, caller: IdentityRecord) -> bool:
+        """Returns whether an identity may read every path that the twin has or could have."""
+        revoked = (rule.path for rule in self.policy.rules if rule.effect is Effect.REVOKE)
+        return all(
+            self.decide(caller, Permission.READ, path).allowed for path in (WHOLE_TWIN, *revoked)
+        )
+
 
 @lru_cache(maxsize=1024)
 def default_rules(owner: MemberName) -> tuple[Rule, ...]:

@@ -55,8 +55,17 @@ def count_relationship(
     Returns:
         The larger of the source's outgoing count and the target's count from `maker`.
     """
-    outgoing = state.count(f"relationship/{source_id}".encode(), by)
+    outgoing = state.count(_outgoing_key(source_id), by)
     return max(outgoing, state.count(f"incoming/{target_id}/{maker}".encode(), by))
+
+
+def outgoing_count(state: CountedState, source_id: TwinId) -> int:
+    """Returns how many relationships a twin has."""
+    return state.tally(_outgoing_key(source_id))
+
+
+def _outgoing_key(source_id: TwinId) -> bytes:
+    return f"relationship/{source_id}".encode()
 
 
 def count_named(state: StateDraft, source_id: TwinId, name: str, by: int) -> int:

@@ -92,6 +92,7 @@ class Operation(google.protobuf.message.Message):
     UNRELATE_FIELD_NUMBER: builtins.int
     RETIRE_TWIN_FIELD_NUMBER: builtins.int
     REGISTER_MODEL_FIELD_NUMBER: builtins.int
+    MIGRATE_TWIN_FIELD_NUMBER: builtins.int
     RECORD_FIELD_NUMBER: builtins.int
     ADMIT_IDENTITY_FIELD_NUMBER: builtins.int
     REVOKE_IDENTITY_FIELD_NUMBER: builtins.int
@@ -130,6 +131,10 @@ class Operation(google.protobuf.message.Message):
     @property
     def register_model(self) -> twinledger.v1.model_pb2.RegisterModel:
         """Registers a model."""
+
+    @property
+    def migrate_twin(self) -> global___MigrateTwin:
+        """Moves a twin to another model."""
 
     @property
     def record(self) -> twinledger.v1.telemetry_pb2.Record:
@@ -200,6 +205,7 @@ class Operation(google.protobuf.message.Message):
         unrelate: global___Unrelate | None = ...,
         retire_twin: global___RetireTwin | None = ...,
         register_model: twinledger.v1.model_pb2.RegisterModel | None = ...,
+        migrate_twin: global___MigrateTwin | None = ...,
         record: twinledger.v1.telemetry_pb2.Record | None = ...,
         admit_identity: global___AdmitIdentity | None = ...,
         revoke_identity: global___RevokeIdentity | None = ...,
@@ -216,9 +222,9 @@ class Operation(google.protobuf.message.Message):
         delete_sign_off: global___DeleteSignOff | None = ...,
         transfer_twin: global___TransferTwin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "record", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
+    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
 
 global___Operation = Operation
 
@@ -453,6 +459,67 @@ class RetireTwin(google.protobuf.message.Message):
     def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
 
 global___RetireTwin = RetireTwin
+
+@typing.final
+class MigrateTwin(google.protobuf.message.Message):
+    """Moves a twin to a model that is or extends, in some version, every model that the twin's model is
+    or extends. Needs administer, write for the changes, and the signatures of every sign-off that is
+    not only for transfers; the first author must be allowed to read the whole twin. Raises its version
+    by 1.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    MODEL_FIELD_NUMBER: builtins.int
+    CHANGES_FIELD_NUMBER: builtins.int
+    PROPERTIES_FIELD_NUMBER: builtins.int
+    RELATIONSHIPS_FIELD_NUMBER: builtins.int
+    VALUE_BYTES_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    expected_version: builtins.int
+    """Compare-and-set, as in UpdateTwin."""
+    observed_at_us: builtins.int
+    """When the new values were observed; microseconds since 1970. Absent: not stated."""
+    model: builtins.str
+    """The id of a registered model."""
+    value_bytes: builtins.int
+    """At least the size of the canonical values of those properties together. It counts as work."""
+    @property
+    def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PropertyChange]:
+        """The changes that make the twin fit, in order: `set` and `delete`."""
+
+    @property
+    def properties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """All its properties after the changes, as reported/PATH or desired/PATH, strictly ascending."""
+
+    @property
+    def relationships(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """All its relationships, as NAME/TARGET, strictly ascending."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        expected_version: builtins.int | None = ...,
+        observed_at_us: builtins.int | None = ...,
+        model: builtins.str = ...,
+        changes: collections.abc.Iterable[global___PropertyChange] | None = ...,
+        properties: collections.abc.Iterable[builtins.str] | None = ...,
+        relationships: collections.abc.Iterable[builtins.str] | None = ...,
+        value_bytes: builtins.int = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "model", b"model", "observed_at_us", b"observed_at_us", "properties", b"properties", "relationships", b"relationships", "twin_id", b"twin_id", "value_bytes", b"value_bytes"]) -> None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+
+global___MigrateTwin = MigrateTwin
 
 @typing.final
 class AdmitIdentity(google.protobuf.message.Message):

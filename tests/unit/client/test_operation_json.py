@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from tests.unit.execution.chain import MAKER, Chain
-from tests.unit.ledger.wire import batch, record
+from tests.unit.ledger.wire import batch, migrate, record
 from tests.unit.twins.models.build import array, enum, model, prop
 from twinledger.client import Code, LedgerError, Operation, Role, Section, Timestamp, operations
 from twinledger.consortium.governance.changes import (
@@ -51,6 +51,13 @@ EVERY_KIND = [
     operations.retire_twin("pump-7", successor="pump-8", expected_version=3),
     record(
         "pump-7", batch("flow", [1, 2], [0.5, -0.0]), batch("n", [3], [-4]), batch("s", [5], ["on"])
+    ),
+    migrate(
+        "pump-7",
+        "dtmi:maker:Pump;2",
+        operations.delete_property("note"),
+        properties=["reported/flow"],
+        relationships=["feeds/tank-1"],
     ),
     operations.register_model(
         model("dtmi:maker:Pump;1", prop("modes", array(enum("on", "off"))), extends=["dtmi:a:B;1"])

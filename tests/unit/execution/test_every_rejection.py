@@ -27,6 +27,7 @@ from tests.unit.ledger.wire import (
     delete,
     delete_rule,
     increment,
+    migrate,
     put_rule,
     put_sign_off,
     record,
@@ -119,6 +120,8 @@ OPERATIONS: dict[Code, Operation] = {
     Code.MODEL_EXISTS: register_model(model("dtmi:utility:Empty;1")),
     Code.MODEL_NOT_FOUND: create("new", model="dtmi:utility:Ghost;1"),
     Code.MODEL_VIOLATION: create("new", set_("x", 1), model="dtmi:utility:Empty;1"),
+    Code.MIGRATION_OUTDATED: migrate("pump", "dtmi:utility:Empty;1"),
+    Code.TWIN_DOES_NOT_FIT: migrate("pump", "dtmi:utility:Empty;1", properties=["reported/x"]),
     Code.IDENTITY_NOT_FOUND: revoke("utility/ghost"),
     Code.LAST_ADMIN: revoke("utility/admin"),
     Code.NODE_NOT_FOUND: update_node("ghost-1", peer_address="h:1"),
@@ -181,6 +184,12 @@ def removed(chain: Chain) -> bytes:
     return proposing(chain, AdmitMember(join_of("plant", 6000, "plant-2")))
 
 
+def unrelated_model(chain: Chain) -> bytes:
+    other, new = "dtmi:utility:Other;1", create("new", model="dtmi:utility:Empty;1")
+    assert chain.submit(register_model(model(other)), new).committed
+    return chain.sign(migrate("new", other))
+
+
 def without_model(chain: Chain) -> bytes:
     passing(chain, ChangeRules((("require_models", 1),)))
     return chain.sign(create("new"))
@@ -195,6 +204,7 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.MEMBER_CONFLICT: lambda chain: proposing(chain, AdmitMember(join_of("maker", 5000))),
     Code.MEMBER_NAME_USED: removed,
     Code.MODEL_REQUIRED: without_model,
+    Code.MODEL_UNRELATED: unrelated_model,
     Code.JOIN_INVALID: lambda chain: proposing(chain, AdmitMember(b"no join file")),
     Code.VOTED_TWICE: lambda chain: chain.sign(vote(1, plan_of(chain, 1), approve=True)),
     Code.PLAN_CHANGED: lambda chain: chain.sign(vote(1, bytes(32), approve=True)),

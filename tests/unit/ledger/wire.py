@@ -14,6 +14,7 @@ from twinledger.v1.operation_pb2 import (
     CreateTwin,
     DeleteAccessRule,
     DeleteSignOff,
+    MigrateTwin,
     Operation,
     PropertyChange,
     PutAccessRule,
@@ -87,6 +88,25 @@ def retire(twin_id: str, successor: str = "", expected: int | None = None) -> Op
     return Operation(
         retire_twin=RetireTwin(twin_id=twin_id, successor_id=successor, expected_version=expected)
     )
+
+
+def migrate(
+    twin_id: str,
+    model: str,
+    *changes: PropertyChange,
+    properties: Sequence[str] = (),
+    relationships: Sequence[str] = (),
+    value_bytes: int = 1_000,
+) -> Operation:
+    message = MigrateTwin(
+        twin_id=twin_id,
+        model=model,
+        changes=changes,
+        properties=properties,
+        relationships=relationships,
+        value_bytes=value_bytes,
+    )
+    return Operation(migrate_twin=message)
 
 
 def admit(identity: str, public_key: bytes, role: Role) -> Operation:

@@ -232,7 +232,7 @@ class TwinUpdate:
 
     @property
     def changes(self) -> tuple[ChangedProperty, ...]:
-        """The changes of properties, in order; empty unless the twin was created or updated.
+        """The changes of properties, in order; empty for operations that have none.
 
         Raises:
             LedgerError: ACCESS_DENIED if the operation is entirely withheld, so that an update

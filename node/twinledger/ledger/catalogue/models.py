@@ -1,7 +1,7 @@
 """Errors about models, and about writes that do not fit one."""
 
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.entry import EXISTS, INVALID, MISSING, Entry
+from twinledger.ledger.catalogue.entry import EXISTS, INVALID, MISSING, STATE, Entry
 
 MODELS: dict[Code, Entry] = {
     Code.MODEL_INVALID: Entry(
@@ -29,5 +29,22 @@ MODELS: dict[Code, Entry] = {
         "This does not fit the twin's model",
         "Write what the model allows, or move the twin to a model that allows this.",
         INVALID,
+    ),
+    Code.MODEL_UNRELATED: Entry(
+        "The twin cannot move to this model, because other twins may rely on what it is",
+        "Choose a model that is or extends some version of the one that is named. Or create a new"
+        " twin, and retire this one with that as its successor.",
+        STATE,
+    ),
+    Code.TWIN_DOES_NOT_FIT: Entry(
+        "The twin does not fit the new model",
+        "Set, delete or unrelate what is named, as a part of the migration.",
+        STATE,
+    ),
+    Code.MIGRATION_OUTDATED: Entry(
+        "The migration does not describe the twin as it is now",
+        "Read the twin and migrate again. If its properties keep coming and going, stop the"
+        " writer for a moment.",
+        STATE,
     ),
 }

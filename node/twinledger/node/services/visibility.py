@@ -74,10 +74,7 @@ class Visibility:
     def reads_all_of(self, twin_id: TwinId) -> bool:
         """Returns whether the caller may read every path that a twin has or could have."""
         access = self._find(twin_id)
-        return access is not None and all(
-            self.reads(twin_id, path)
-            for path in (WHOLE_TWIN, *(rule.path for rule in access.policy.rules))
-        )
+        return access is not None and access.reads_all(self.reader)
 
     def reads_kind(self, kind: StateKind, twin_id: TwinId, leaf_key: str = WHOLE_TWIN) -> bool:
         """Returns whether the caller may read a record of a state kind.

@@ -29,6 +29,7 @@ class Verb(Enum):
     DELETE = "deleted"
     GIVE = "gave"
     MAKE = "made"
+    MOVE = "moved"
     PROPOSE = "proposed"
     RECORD = "recorded"
     REGISTER = "registered"
@@ -112,7 +113,14 @@ def _create(message: operation_pb2.CreateTwin) -> Actions:
     return [(Verb.CREATE, f"the twin {name(message.twin_id)}{model}"), *_changes(message)]
 
 
-def _changes(message: operation_pb2.CreateTwin | operation_pb2.UpdateTwin) -> Actions:
+def _migrate(message: operation_pb2.MigrateTwin) -> Actions:
+    moved = f"the twin {name(message.twin_id)} to the model {value(message.model)}"
+    return [(Verb.MOVE, moved), *_changes(message)]
+
+
+def _changes(
+    message: operation_pb2.CreateTwin | operation_pb2.UpdateTwin | operation_pb2.MigrateTwin,
+) -> Actions:
     return [_change(message.twin_id, each) for each in message.changes]
 
 
@@ -303,6 +311,7 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "unrelate": lambda message: [(Verb.REMOVE, f"the {_link(message)}")],
     "record": _record,
     "retire_twin": _retire,
+    "migrate_twin": _migrate,
     "transfer_twin": _transfer,
     "register_model": lambda message: [(Verb.REGISTER, f"the model {value(message.model.id)}")],
     "put_access_rule": _put_rule,

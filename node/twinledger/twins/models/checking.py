@@ -93,6 +93,10 @@ class CompiledModel(NamedTuple):
         """Returns whether it is or extends any version of a model."""
         return look_up(self.table, lineage_key(model_id)) is not None
 
+    def lineage(self) -> list[str]:
+        """Returns the ids, without versions, of all models that it is or extends."""
+        return [key[1:] for key in keys_after(self.table, lineage_key(""), len(self.table))]
+
     def violation(self, path: str, rule: str) -> LedgerError:
         """Returns the MODEL_VIOLATION for a path; the rule continues the sentence."""
         detail = f"in {self.id}, {shortened(path, _PATH_LENGTH_MAX)} {rule}"

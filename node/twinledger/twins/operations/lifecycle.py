@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, Protocol, TypeVar, cast
 
 from twinledger.consortium.operations.kind import Context, optional
 from twinledger.ledger import names
@@ -34,7 +34,9 @@ from twinledger.twins.state_kinds import PROPERTY
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
 
-_WithChanges = TypeVar("_WithChanges", operation_pb2.CreateTwin, operation_pb2.UpdateTwin)
+_WithChanges = TypeVar(
+    "_WithChanges", operation_pb2.CreateTwin, operation_pb2.UpdateTwin, operation_pb2.MigrateTwin
+)
 
 _CHANGE_WORK: Final = 10
 """The cost of one change of a property."""
@@ -67,6 +69,18 @@ class Change:
         return f"{'desired ' if self.section is Section.DESIRED else ''}property {self.path}"
 
 
+class Changing(Protocol):
+    """An operation that changes properties."""
+
+    @property
+    def changes(self) -> tuple[Change, ...]:
+        """Its changes, in order."""
+
+    @property
+    def observed_at_us(self) -> int | None:
+        """When the new values were observed."""
+
+
 @dataclass(frozen=True, slots=True)
 class CreateTwin:
     """Creates a twin with its first properties."""
@@ -79,7 +93,7 @@ class CreateTwin:
 
 def _read_create(message: operation_pb2.CreateTwin, limits: Limits) -> CreateTwin:
     twin_id = names.twin_id(message.twin_id)
-    changes = tuple([_read_change(change, limits) for change in message.changes])
+    changes = tuple([read_change(change, limits) for change in message.changes])
     if any(change.kind is not Action.SET for change in changes):
         raise LedgerError(Code.BAD_CHANGE, "a new twin's properties can only be set")
     model = names.model(message.model)
@@ -112,7 +126,7 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
         property_root=EMPTY,
         property_height=0,
     )
-    count = _change_properties(Guard.of(state, unborn, context), operation, state, context)
+    count = change_properties(Guard.of(state, unborn, context), operation, state, context)
     return store_update(state, unborn, context, EventKind.TWIN_CREATED, count)
 
 
@@ -128,7 +142,7 @@ class UpdateTwin:
 
 def _read_update(message: operation_pb2.UpdateTwin, limits: Limits) -> UpdateTwin:
     twin_id = names.twin_id(message.twin_id)
-    changes = tuple([_read_change(change, limits) for change in message.changes])
+    changes = tuple([read_change(change, limits) for change in message.changes])
     if not changes:
         raise LedgerError(Code.BAD_CHANGE, "an update needs at least one change")
     return UpdateTwin(
@@ -151,14 +165,14 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
     guard = Guard.of(state, twin, context)
     paths = [change.rule_path for change in operation.changes]
     guard.require(Permission.WRITE, paths, operation.expected_version)
-    count = _change_properties(guard, operation, state, context)
+    count = change_properties(guard, operation, state, context)
     return store_update(state, twin, context, EventKind.TWIN_UPDATED, count)
 
 
 def _disclose_update(
     message: operation_pb2.UpdateTwin, viewer: Viewer
 ) -> operation_pb2.UpdateTwin | None:
-    disclosed = _with_readable_changes(message, viewer)
+    disclosed = with_readable_changes(message, viewer)
     return disclosed if disclosed.changes else None
 
 
@@ -201,7 +215,8 @@ def retire(state: StateDraft, operation: RetireTwin, context: Context) -> Event:
     return store_update(state, ended, context, EventKind.TWIN_RETIRED)
 
 
-def _read_change(message: operation_pb2.PropertyChange, limits: Limits) -> Change:
+def read_change(message: operation_pb2.PropertyChange, limits: Limits) -> Change:
+    """Makes the checks of a change that need no state."""
     kind = message.WhichOneof("change")
     path = names.path(message.path, PATH_DEPTH_MAX if kind == "delete" else limits.max_path_depth)
     section = _SECTIONS.get(message.section)
@@ -223,8 +238,8 @@ def _read_amount(message: Any, limits: Limits) -> CanonicalValue:
     return amount
 
 
-def _change_properties(
-    guard: Guard, operation: CreateTwin | UpdateTwin, state: StateDraft, context: Context
+def change_properties(
+    guard: Guard, operation: Changing, state: StateDraft, context: Context
 ) -> int:
     """Applies the changes and returns the twin's new number of properties.
 
@@ -235,7 +250,7 @@ def _change_properties(
     count, limit = guard.twin.property_count + grown, context.limits.max_properties
     if grown > 0 and count > limit:
         many = f"{count:,}" if guard.shows_twin(operation.changes[0].rule_path) else "too many"
-        detail = f"{operation.twin_id} would have {many} properties; the limit is {limit:,}"
+        detail = f"{guard.twin.twin_id} would have {many} properties; the limit is {limit:,}"
         raise LedgerError(Code.TOO_MANY_PROPERTIES, detail)
     return count
 
@@ -332,7 +347,8 @@ def _sum(twin_id: TwinId, change: Change, previous: bytes | None) -> CanonicalVa
     return total
 
 
-def _changes_work(operation: CreateTwin | UpdateTwin, authors: int) -> int:
+def changes_work(operation: Changing, authors: int) -> int:
+    """Returns the cost of an operation's changes."""
     work = 0
     for change in operation.changes:
         levels = change.path.count("/") + 3  # with the section and the whole twin
@@ -340,7 +356,7 @@ def _changes_work(operation: CreateTwin | UpdateTwin, authors: int) -> int:
     return work
 
 
-def _with_readable_changes(message: _WithChanges, viewer: Viewer) -> _WithChanges:
+def with_readable_changes(message: _WithChanges, viewer: Viewer) -> _WithChanges:
     """Returns the message without the changes that the viewer may not read."""
     twin_id = TwinId(message.twin_id)
     readable = [
@@ -363,15 +379,15 @@ KINDS: Final = (
         read=_read_create,
         apply=create,
         work=40,
-        extra_work=_changes_work,
-        disclose=_with_readable_changes,
+        extra_work=changes_work,
+        disclose=with_readable_changes,
     ),
     TwinOperationKind(
         message=operation_pb2.UpdateTwin,
         read=_read_update,
         apply=update,
         work=105,
-        extra_work=_changes_work,
+        extra_work=changes_work,
         disclose=_disclose_update,
     ),
     TwinOperationKind(

@@ -13,7 +13,14 @@ from twinledger.consortium.operations import evidence, governance, identities, n
 from twinledger.consortium.operations.kind import OperationKind, optional
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
-from twinledger.twins.operations import lifecycle, models, policy, relationships, telemetry
+from twinledger.twins.operations import (
+    lifecycle,
+    migration,
+    models,
+    policy,
+    relationships,
+    telemetry,
+)
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.v1 import operation_pb2
 
@@ -47,7 +54,13 @@ def register(twin_kinds: Iterable[Kind], consortium_kinds: Iterable[Kind]) -> di
 
 
 KINDS: Final = register(
-    twin_kinds=[*lifecycle.KINDS, *relationships.KINDS, *policy.KINDS, *telemetry.KINDS],
+    twin_kinds=[
+        *lifecycle.KINDS,
+        *migration.KINDS,
+        *relationships.KINDS,
+        *policy.KINDS,
+        *telemetry.KINDS,
+    ],
     consortium_kinds=[
         *identities.KINDS,
         *governance.KINDS,
