@@ -35,7 +35,14 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from twinledger.client.operations import admit_identity, replace_node, rotate_key, update_node
+from tests.unit.twins.models.build import model, prop
+from twinledger.client.operations import (
+    admit_identity,
+    register_model,
+    replace_node,
+    rotate_key,
+    update_node,
+)
 from twinledger.consensus import Configuration, NodeId
 from twinledger.consortium.configuration import agreed_nodes, load_configuration
 from twinledger.consortium.files.genesis import Genesis, build
@@ -469,7 +476,7 @@ class Hostile:
         twin_id = self._mostly(self._one_of((*TWINS, "new")), ("", "é"))
         path = self._mostly(self._one_of(PATHS), ("", "/"))
         number: Any = self._one_of((1, -1.5, 2**63 - 1, "text", None, [[[1]]], {"a": {"b": b""}}))
-        other = self._one_of(TWINS)
+        other, model_id = self._one_of(TWINS), f"dtmi:{self._member()}:Pump;1"
         return self._one_of(
             (
                 lambda: create(twin_id, set_(path, number)),
@@ -477,6 +484,8 @@ class Hostile:
                 lambda: update(twin_id, increment(path, number)),
                 lambda: relate(twin_id, "feeds", other),
                 lambda: unrelate(twin_id, "feeds", other),
+                lambda: register_model(model(model_id, prop(path, "double"))),
+                lambda: create(twin_id, set_(path, number), model=model_id),
                 lambda: retire(twin_id, other),
                 lambda: transfer(twin_id, self._member()),
             )

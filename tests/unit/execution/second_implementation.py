@@ -9,6 +9,7 @@ import json
 import re
 import struct
 from base64 import b64decode, b64encode
+from calendar import isleap, mdays
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 from math import isfinite
@@ -20,6 +21,7 @@ from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
 from twinledger.v1.block_pb2 import BlockBody
+from twinledger.v1.operation_pb2 import Relate
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 Map = dict[str, Any]
@@ -362,6 +364,7 @@ WORK: Final = {
     "put_sign_off": 320,
     "delete_sign_off": 320,
     "transfer_twin": 200,
+    "register_model": 3000,
     "admit_identity": 40,
     "revoke_identity": 3000,
     "rotate_key": 400,
@@ -403,9 +406,12 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
         kind = operation.WhichOneof("kind")
         need(kind)
         m = getattr(operation, kind)
-        need(all(matches(form, getattr(m, name)) for name, form in TEXTS if hasattr(m, name)))
+        texts = () if kind == "register_model" else TEXTS  # its `model` is a message
+        need(all(matches(form, getattr(m, name)) for name, form in texts if hasattr(m, name)))
         need(kind not in WELL_FORMED or WELL_FORMED[kind](m, limits))
         work += WORK[kind] + 10 * n
+        if kind == "register_model":
+            work += 600 * (len(m.model.extends) + sum(bool(c.component) for c in m.model.contents))
         for change in m.changes if kind in ("create_twin", "update_twin") else ():
             work += 15 + n * (4 * len(change.path.split("/")) + 8)
         if (kind == "admit_identity" and m.role == 1) or (
@@ -558,6 +564,7 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
         all(change.HasField("set") for change in m.changes) and are_changes(m.changes, limits)
     ),
     "update_twin": lambda m, limits: m.changes and are_changes(m.changes, limits),
+    "register_model": lambda m, _: own_lines(m.model),
     "retire_twin": lambda m, _: m.successor_id != m.twin_id,
     "put_access_rule": lambda m, limits: (
         is_policy_path(m.rule.path, limits["max_path_depth"])
@@ -585,6 +592,216 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
     ),
     "submit_evidence": lambda m, _: 1 <= len(m.evidence) <= 4096,
 }
+
+
+# "Models"
+
+Table = dict[str, list[str]]
+"""The words of the lines, by their keys."""
+MODEL_ID: Final = r"dtmi(:[A-Za-z_][A-Za-z0-9_]*(?<!_))+(;[1-9][0-9]{0,8}(\.[1-9][0-9]{0,5})?)?"
+DAY: Final = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
+MINUTE: Final = "([01][0-9]|2[0-3]):[0-5][0-9]"
+CLOCK: Final = rf"{MINUTE}:([0-5][0-9]|60)(\.[0-9]{{1,18}})?"
+DURATION: Final = r"-?P(nY)?(nM)?(nW)?(nD)?(T(nH)?(nM)?(n(\.n)?S)?)?(?<![PT])"
+TEXT_TYPES: Final = {
+    "string": "(?s).*",
+    "date": DAY,
+    "time": f"{CLOCK}([Zz]|[+-]{MINUTE})?",
+    "dateTime": f"{DAY}[Tt]{CLOCK}([Zz]|[+-]{MINUTE})",
+    "duration": DURATION.replace("n", "[0-9]{1,18}"),
+}
+GEOMETRIES: Final = {
+    "point": (2,),
+    "multiPoint": (0, 2),
+    "lineString": (2, 2),
+    "multiLineString": (0, 2, 2),
+    "polygon": (0, 4, 2),
+    "multiPolygon": (0, 0, 4, 2),
+}
+"""The least lengths of the lists of coordinates, the outermost first."""
+TERMS: Final = ("boolean", "long", "integer", "double", "float", *TEXT_TYPES, *GEOMETRIES)
+
+
+def definition_of(m: Any) -> Any:
+    if isinstance(m, Message):
+        return {field.name: definition_of(value) for field, value in m.ListFields()}
+    return m if type(m) in (int, bool, str) else list(map(definition_of, m))
+
+
+def tag_of(model_id: str) -> str:
+    return sha256(model_id.encode()).hexdigest()[:8]
+
+
+def model_id(text: str, most: int = 128) -> str:
+    need(len(text) <= most and matches(MODEL_ID, text))
+    return text
+
+
+def need_labels(m: Any) -> None:
+    for texts in (m.labels.display_name, m.labels.description):
+        languages = [text.language.encode() for text in texts]
+        need(all(languages) and languages == sorted(set(languages)))
+
+
+def named(parts: Sequence[Any]) -> Sequence[Any]:
+    need(len({part.name for part in parts}) == len(parts))
+    for part in parts:
+        need(matches("[A-Za-z][A-Za-z0-9_]{0,511}", part.name) and part.name[-1] != "_")
+        need_labels(part)
+    return parts
+
+
+def enum_key(name: str, value: Any) -> str:
+    if type(value) is not str:
+        return f"#{name}/{value}"
+    plain = set(range(33, 127)) - set(b'"%')
+    return f'#{name}/"{"".join(chr(b) if b in plain else f"%{b:02x}" for b in value.encode())}"'
+
+
+def type_of(schema: Any, types: list[str]) -> str:
+    if schema.HasField("complex"):
+        need(schema.complex < len(types))
+        return types[int(schema.complex)]
+    need(schema.standard in TERMS)
+    return str(schema.standard)
+
+
+def field_types(fields: Sequence[Any], types: list[str]) -> dict[str, str]:
+    return {field.name: type_of(field.quantity.schema, types) for field in named(fields)}
+
+
+def content_words(content: Any, types: list[str]) -> list[str]:
+    kind = content.WhichOneof("kind")
+    need(kind)
+    m = getattr(content, kind)
+    if kind == "property":
+        return ["writable" if m.writable else kind, type_of(m.quantity.schema, types)]
+    if kind == "command":
+        ends = [[getattr(m, end)] if m.HasField(end) else [] for end in ("request", "response")]
+        return [kind, *["".join(field_types(end, types).values()) or "-" for end in ends]]
+    if kind == "relationship":
+        field_types(m.properties, types)
+        return [kind, str(m.max_multiplicity), model_id(m.target, 4096) if m.target else "-"]
+    return [kind, type_of(m.schema, types) if kind == "telemetry" else model_id(m)]
+
+
+def own_lines(m: Any) -> list[str]:
+    """The own lines of a well-formed model."""
+    tag, types = tag_of(model_id(m.id)), list[str]()
+    need(m.dtdl_version in (2, 3) and len(set(map(model_id, m.extends))) == len(m.extends))
+    need_labels(m)
+    lines = [f"<{m.id.split(';')[0]} "]
+    for schema in m.schemas:
+        kind, name = schema.WhichOneof("kind"), f"{tag}.{len(types)}"
+        need(kind)
+        if kind == "enum":
+            values = [each.value for each in named(schema.enum.values)]
+            kinds = {value.WhichOneof("kind") for value in values}
+            need(kinds in (set(), {"int_value"}, {"string_value"}))
+            lines += [f"{enum_key(name, value_of(value))} " for value in values]
+        elif kind == "object":
+            lines += [
+                f"#{name}/{n} {t}" for n, t in field_types(schema.object.fields, types).items()
+            ]
+        else:
+            name = type_of(schema.array if kind == "array" else schema.map.schema, types)
+        types.append(f"{kind}:{name}")
+        need(not matches("(array:|map:){9}.*", types[-1]))
+    lines += [" ".join([c.name, tag, *content_words(c, types)]) for c in named(m.contents)]
+    need(len(set(lines)) == len(lines) and sum(len(line) + 1 for line in lines) <= 32768)
+    need(len(encode(definition_of(m))) <= 262144)
+    return lines
+
+
+def table_of(state: State, model: str) -> Table:
+    """The table of a model; empty for a label or an unknown model."""
+    lines = (get(state, f"compiled/{model}") or "").split("\n")[1:-1]
+    return {key: words for key, *words in (line.split(" ") for line in lines)}
+
+
+def compiled(state: State, m: Any) -> str:
+    """The table of a model that compiles."""
+    lines, depth = set(own_lines(m)), 0
+    components = [(c.name, c.component) for c in m.contents if c.component]
+    for name, other in [("", parent) for parent in m.extends] + components:
+        table = table_of(state, other)
+        need(table)
+        _, version, deep = table[f"@{tag_of(other)}"]
+        need(int(version) <= m.dtdl_version)
+        depth = depth if name else max(depth, int(deep) + 1)
+        for key, words in table.items():
+            need(not name or words[1:2] != ["component"])
+            if not name or key[0] != "<":
+                lines.add(
+                    " ".join([f"{name}/{key}" if name and key[0] not in "#@" else key, *words])
+                )
+    lines.add(f"@{tag_of(m.id)} {m.id} {m.dtdl_version} {depth}")
+    text = "\n" + "".join(f"{line}\n" for line in sorted(lines))
+    need(depth <= 10 and len(text) <= 32768)
+    need(len({line.split(" ")[0] for line in lines}) == len(lines))
+    return text
+
+
+def content_at(table: Table, path: str) -> tuple[list[str], list[str]]:
+    """The words after the tag of the content that a path names, and the further segments."""
+    segments = path.split("/")
+    end = 2 if table.get(segments[0], [])[1:2] == ["component"] else 1
+    need("/".join(segments[:end]) in table)
+    return table["/".join(segments[:end])][1:], segments[end:]
+
+
+def part_type(table: Table, whole: str, key: str) -> str:
+    kind, _, inner = whole.partition(":")
+    need(kind == "map" or (kind == "object" and f"#{inner}/{key}" in table))
+    return inner if kind == "map" else table[f"#{inner}/{key}"][0]
+
+
+def property_type(table: Table, section: str, path: str) -> str:
+    (kind, result, *_), segments = content_at(table, path)
+    need(kind == "writable" or (kind, section) == ("property", "reported"))
+    for segment in segments:
+        result = part_type(table, result, segment)
+    return result
+
+
+def coordinates(value: Any, least: Sequence[int]) -> Any:
+    if not least:
+        return fitted({}, "double", value)
+    need(type(value) is list and len(value) >= least[0])
+    items = [coordinates(item, least[1:]) for item in value]
+    need(least != (4, 2) or items[0] == items[-1])
+    return items
+
+
+def fitted(table: Table, wanted: str, value: Any) -> Any:
+    """What is stored for a value that fits a type."""
+    kind, _, inner = wanted.partition(":")
+    given = type(value)
+    if kind in ("double", "float"):
+        need(given in (int, float) and float(value) == value)
+        need(kind == "double" or abs(value) <= 3.4028235e38)
+        return float(value)
+    if kind == "array":
+        need(given is list)
+        return [fitted(table, inner, item) for item in value]
+    if kind in ("map", "object"):
+        need(given is dict)
+        return {k: fitted(table, part_type(table, wanted, k), item) for k, item in value.items()}
+    if kind in GEOMETRIES:
+        need(given is dict and set(value) - {"bbox"} == {"type", "coordinates"})
+        need(value["type"] == kind[0].upper() + kind[1:])
+        least = {"bbox": (4,), "coordinates": GEOMETRIES[kind]}
+        return value | {k: coordinates(value[k], least[k]) for k in least if k in value}
+    if kind in TEXT_TYPES and (kind, given) != ("dateTime", Timestamp):
+        need(given is str and matches(TEXT_TYPES[kind], value))
+        if kind.startswith("date"):
+            year, month, day = map(int, value[:10].split("-"))
+            need(1 <= month <= 12 and 1 <= day <= mdays[month] + (month == 2 and isleap(year)))
+    need(kind != "enum" or (given in (int, str) and enum_key(inner, value) in table))
+    need(kind != "boolean" or given is bool)
+    need(kind not in ("long", "integer") or given is int)
+    need(kind != "integer" or -(2**31) <= value < 2**31)
+    return value
 
 
 # "State": the consortium, and who certifies
@@ -1113,6 +1330,7 @@ class Transaction:
         owner = self.authors[0].member
         need(f"twin/{m.twin_id}" not in self.state and self.speaks(owner, 1, 2))
         need(m.model.startswith("dtmi:") or not self.agreed["rules"]["require_models"])
+        need(not m.model.startswith("dtmi:") or f"model/{m.model}" in self.state)
         record = {
             "model": m.model,
             "owner": owner,
@@ -1152,6 +1370,8 @@ class Transaction:
                 record["properties"] += 1
             if how == "increment":
                 value = sum_of(old["value"] if old else type(value)(), value)
+            if table := table_of(self.state, record["model"]):
+                value = fitted(table, property_type(table, section_of(change), change.path), value)
             elif old and (type(old["value"]), type(value)) == (float, int):
                 value = float(value) if int(float(value)) == value else value
             self.put(key, {"value": value} | self.origin(m, name))
@@ -1170,6 +1390,13 @@ class Transaction:
         makers = [record["origin"]["authors"][0].split("/")[0] for record in incoming]
         most = max(len(outgoing), makers.count(self.authors[0].member))
         need(most <= self.limits["max_relationships"])
+        if table := table_of(self.state, record["model"]):
+            words = table.get(m.name.replace(".", "/"), [])
+            need(words[1:2] == ["relationship"])
+            count = sum(key.split("/")[2] == m.name for key in outgoing)
+            need(words[2] == "0" or count <= int(words[2]))
+            lineage = "<" + words[3].split(";")[0]
+            need(words[3] == "-" or lineage in table_of(self.state, target["model"]))
         return self.update(m.source_id, record, "RELATED")
 
     def unrelate(self, m: Any) -> Event:
@@ -1302,6 +1529,18 @@ class Transaction:
         need(1 <= len(admins) <= 20)
         need_distinct(consortium)
         store_consortium(self.state, consortium)
+
+    def register_model(self, m: Any) -> Event:
+        model, member = m.model, self.authors[0].member
+        need(self.speaks(member, 1, 2) and f"model/{model.id}" not in self.state)
+        parts = model.id.split(";")[0].split(":")
+        grants = self.agreed.get("namespaces", {})
+        granted = [grants.get(":".join(parts[:end])) for end in range(len(parts), 1, -1)]
+        need(member == next(filter(None, granted), parts[1]))
+        origin = self.origin(Relate(), "")["origin"]  # of a message without a time
+        self.put(f"model/{model.id}", {"definition": definition_of(model), "origin": origin})
+        self.put(f"compiled/{model.id}", compiled(self.state, model))
+        return ["MODEL_REGISTERED", model.id, 0]
 
     def admit_identity(self, m: Any) -> Event:
         member = m.identity.split("/")[0]

@@ -36,7 +36,13 @@ from tests.unit.execution.hostile import (
     voting,
 )
 from tests.unit.execution.second_implementation import Ledger, configuration_of
-from tests.unit.execution.twin_traffic import LIMITS, TwinTraffic, lower_limits, populated
+from tests.unit.execution.twin_traffic import (
+    LIMITS,
+    ModelTraffic,
+    TwinTraffic,
+    lower_limits,
+    populated,
+)
 from tests.unit.ledger.wire import create
 from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis, build
@@ -125,6 +131,14 @@ def run_twins(chain: Chain, seed: int) -> Counter[str]:
     return counted
 
 
+def run_models(chain: Chain, seed: int) -> Counter[str]:
+    """Blocks that register models and write to their twins."""
+    traffic, counted = ModelTraffic(seed), Counter[str]()
+    for _ in range(8):
+        counted += append(chain, chain.payload(*[traffic.transaction(chain) for _ in range(10)]))
+    return counted
+
+
 def run_everything(chain: Chain, seed: int) -> Counter[str]:
     """Blocks of all operations and entries of all kinds, with a week between some of them."""
     hostile, some, counted = Hostile(seed), random.Random(seed), Counter[str]()
@@ -206,6 +220,7 @@ def test_numbers_that_a_genesis_file_leaves_out_have_their_defaults():
     [
         pytest.param(lambda: populated(Both(LIMITS)), run_twins, id="twins"),
         pytest.param(lambda: populated(Both(NARROW)), run_twins, id="twins in small blocks"),
+        pytest.param(lambda: populated(Both()), run_models, id="models"),
         pytest.param(partial(founded, Both), run_everything, id="everything"),
         pytest.param(partial(founded, Both), run_decisions, id="decisions"),
         pytest.param(partial(founded, Both), run_a_busy_day, id="a busy day"),

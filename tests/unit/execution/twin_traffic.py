@@ -8,10 +8,15 @@ from typing import Any, Final
 from tests.unit.execution.chain import MAKER, SECOND_US, Chain, identities, signer
 from tests.unit.execution.hostile import Hostile, ground, voting
 from tests.unit.ledger.wire import admit, create
+from tests.unit.twins.models import build
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.roles import Role
 from twinledger.ledger.values import to_wire
-from twinledger.v1 import governance_pb2
+from twinledger.twins.models import model_of
+from twinledger.twins.models.table import lines_of
+from twinledger.twins.reading import twins
+from twinledger.v1 import governance_pb2, model_pb2
 from twinledger.v1.operation_pb2 import Operation
 
 Fields = dict[str, Any]
@@ -212,3 +217,128 @@ class TwinTraffic(Hostile):
         if self._random.random() < 0.2:
             fields["expires_at_us"] = chain.now_us + self._one_of((-1, 0, 1, 3)) * SECOND_US
         return fields
+
+
+LINE: Final = [[0, 0], [1, 0.5], [2, 2], [0.0, 0]]
+SAMPLES: Final[dict[str, tuple[Any, ...]]] = {
+    "boolean": (True,),
+    "string": ("", 'é "%\n'),
+    "long": (2**63 - 1,),
+    "integer": (7, -(2**31), 2**31),
+    "double": (5, 1e308, 2**53 + 1),
+    "float": (5, -3.4028235e38, 3.5e38),
+    "date": ("2024-02-29", "0000-02-29", "1900-02-29", "2026-04-31"),
+    "time": ("23:59:60.5", "08:30:00-01:00", "24:00:00"),
+    "dateTime": (Timestamp(-1), "2026-11-22t08:30:00z", "2026-11-22T08:30:00"),
+    "duration": ("-P1Y2W", "PT0.5S", "P1DT", "P"),
+    "point": ({"type": "Point", "coordinates": [1, 2], "bbox": [0, 0, 2, 2]},),
+    "multiPoint": ({"type": "MultiPoint", "coordinates": []},),
+    "lineString": tuple({"type": "LineString", "coordinates": LINE[:n]} for n in (1, 2)),
+    "multiLineString": ({"type": "MultiLineString", "coordinates": [LINE]},),
+    "polygon": tuple({"type": "Polygon", "coordinates": [x]} for x in (LINE, [[9, 9], *LINE])),
+    "multiPolygon": ({"type": "MultiPolygon", "coordinates": [[LINE], []]},),
+}
+"""Values that fit each standard schema, and some that nearly do."""
+
+
+class ModelTraffic(TwinTraffic):
+    """Makes transactions that register models, some of them ill-formed, and write to twins of them."""
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self._schemas = {name: self._schema(2) for name in "abcdefghijkl"}
+        """A name has one schema in all models, with values for it."""
+
+    def transaction(self, chain: Chain) -> bytes:
+        kind = self._one_of(("register_model", "create_twin", "relate", *["update_twin"] * 4))
+        kind = self._mostly(kind, ("relate", "unrelate")) if self._ids(chain) else "register_model"
+        by = signer(self._mostly("utility/op", ("utility/dev", "maker/admin")))
+        return chain.sign(Operation(**{kind: getattr(self, kind)(chain)}), by=[by])
+
+    def register_model(self, chain: Chain) -> Fields:
+        others = [self._model_id(chain) for _ in range(self._one_of((0, 0, 1, 2)))]
+        contents = [self._content(name) for name in self._random.sample(list(self._schemas), 3)]
+        if self._random.random() < 0.4:
+            contents.append(build.component(self._one_of("pq"), self._model_id(chain)))
+        if self._random.random() < 0.6:
+            target = self._one_of(("", self._new_id(), self._model_id(chain)))
+            contents.append(build.relationship(self._one_of("rs"), target, self._one_of((0, 1))))
+        version = self._mostly(3, (2, 2, 4))
+        model = build.model(self._new_id(), *contents, extends=others, dtdl_version=version)
+        if self._random.random() < 0.2:
+            self._spoil(model)
+        return {"model": model}
+
+    def create_twin(self, chain: Chain) -> Fields:
+        return {"twin_id": f"m{self._random.randrange(40)}", "model": self._model_id(chain)}
+
+    def update_twin(self, chain: Chain) -> Fields:
+        twin_id, path = self._twin_with(chain, "".join(self._schemas))
+        value, how = self._one_of(self._schemas[path[-1]][1]), self._mostly("set", ("increment",))
+        while isinstance(value, dict) and value and self._random.random() < 0.4:
+            key = self._one_of(list(value))
+            path, value = f"{path}/{key}", value[key]
+        content = to_wire(self._mostly(value, VALUES))
+        change = {"path": path, "section": self._one_of((1, 1, 2)), how: content}
+        return {"twin_id": twin_id, "changes": [change]}
+
+    def relate(self, chain: Chain) -> Fields:
+        (source_id, path), (target_id, _) = (
+            self._twin_with(chain, "rs"),
+            self._twin_with(chain, "r"),
+        )
+        return {"source_id": source_id, "name": path.replace("/", "."), "target_id": target_id}
+
+    unrelate = relate
+
+    def _ids(self, chain: Chain) -> list[str]:
+        return [key.decode().removeprefix("model/") for key, _ in chain.state.scan(b"model/")]
+
+    def _new_id(self) -> str:
+        version = self._mostly(self._one_of((";1", ";2.1", "")), (";0", "_"))
+        return f"dtmi:utility:M{self._random.randrange(12)}{version}"
+
+    def _model_id(self, chain: Chain) -> str:
+        return self._mostly(self._one_of(self._ids(chain) or [self._new_id()]), (self._new_id(),))
+
+    def _twin_with(self, chain: Chain, names: str) -> tuple[str, str]:
+        """A twin, and a path that ends in one of some names, mostly a path of its model."""
+        twin = self._one_of(list(twins(chain.state, "m")) or list(twins(chain.state)))
+        model = model_of(chain.state, twin)
+        keys = [line.split(" ")[0] for line in lines_of(model.table)] if model else []
+        paths = [key for key in keys if key[0].isalpha() and key[-1] in names]
+        return twin.twin_id, self._mostly(self._one_of(paths or names), names)
+
+    def _content(self, name: str) -> build.Content:
+        schema, _ = self._schemas[name]
+        usual = build.prop(name, schema, writable=self._one_of((True, False)))
+        return self._mostly(usual, (build.telemetry(name, schema), build.command(name, schema)))
+
+    def _schema(self, depth: int) -> tuple[build.Schema, tuple[Any, ...]]:
+        if depth == 0 or self._random.random() < 0.5:
+            term = self._one_of(list(SAMPLES))
+            return term, SAMPLES[term]
+        inner, values = self._schema(depth - 1)
+        choices: list[tuple[build.Schema, tuple[Any, ...]]] = [
+            (build.array(inner), ([], *[[each] for each in values])),
+            (build.map_of(inner), tuple({"k": each} for each in values)),
+            (build.obj(x=inner, y="long"), ({"z": 1}, *[{"x": each} for each in values])),
+            (build.enum(1, -7), (1, -7, 1.0, True, "1")),
+            (build.enum("", 'é "%\n'), ("", 'é "%\n', "é")),
+        ]
+        return self._one_of(choices)
+
+    def _spoil(self, model: model_pb2.Model) -> None:
+        """Adds what no parser would."""
+        text = {"language": "en", "text": "é"}
+        quantity = {"schema": {"complex": self._random.randrange(4)}, "unit": "any"}
+        values = [{"name": name, "value": to_wire(self._one_of((1, 2, "a")))} for name in "xy"]
+        additions: tuple[Fields, ...] = (
+            {"labels": {"description": [text] * self._one_of((1, 2))}},
+            {"contents": [{"name": self._one_of(("a", "z", "z_", "")), "telemetry": quantity}]},
+            {"contents": [{"name": "z", self._one_of(("command", "property", "labels")): {}}]},
+            {"contents": [{"name": "z", "relationship": {"properties": [{"name": "x"}]}}]},
+            {"schemas": [self._one_of(({}, {"map": quantity}, {"enum": {"values": values}}))]},
+            {"extends": [model.id]},
+        )
+        model.MergeFrom(model_pb2.Model(**self._one_of(additions)))
