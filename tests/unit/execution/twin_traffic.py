@@ -242,7 +242,7 @@ SAMPLES: Final[dict[str, tuple[Any, ...]]] = {
 
 
 class ModelTraffic(TwinTraffic):
-    """Makes transactions that register models, some of them ill-formed, and write to twins of them."""
+    """Makes transactions that register models, some ill-formed, and write to their twins."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
