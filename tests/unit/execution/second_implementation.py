@@ -9,7 +9,7 @@ import json
 import re
 import struct
 from base64 import b64decode, b64encode
-from calendar import isleap, mdays
+from calendar import monthrange
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 from math import isfinite
@@ -796,7 +796,7 @@ def fitted(table: Table, wanted: str, value: Any) -> Any:
         need(given is str and matches(TEXT_TYPES[kind], value))
         if kind.startswith("date"):
             year, month, day = map(int, value[:10].split("-"))
-            need(1 <= month <= 12 and 1 <= day <= mdays[month] + (month == 2 and isleap(year)))
+            need(1 <= month <= 12 and 1 <= day <= monthrange(year or 400, month)[1])
     need(kind != "enum" or (given in (int, str) and enum_key(inner, value) in table))
     need(kind != "boolean" or given is bool)
     need(kind not in ("long", "integer") or given is int)
