@@ -21,6 +21,7 @@ from tests.integration.single_node import SingleNode
 from tests.unit.client.fake_node import Refusal
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import batch, record
+from tests.unit.twins.models.build import model, prop
 from twinledger.client import (
     Code,
     Cursor,
@@ -135,6 +136,8 @@ PROVEN: dict[str, Read] = {
     "ConsortiumService.GetConsortium": lambda ledger: _without_height(ledger.consortium()),
     "ConsortiumService.ListProposals": lambda ledger: ledger.proposals(),
     "ConsortiumService.ListIdentities": lambda ledger: listed(ledger.identities.list()),
+    "ConsortiumService.GetModel": lambda ledger: ledger.models.get("dtmi:utility:Pump;1"),
+    "ConsortiumService.ListModels": lambda ledger: listed(ledger.models.list()),
 }
 """For each call, the SDK read that returns its answer and verifies it."""
 
@@ -156,6 +159,7 @@ MAY_BE_LESS = {
     "TwinService.GetHistory",
     "TwinService.Trace",
     "ConsortiumService.ListIdentities",
+    "ConsortiumService.ListModels",
     "LedgerService.GetTransaction",
     "LedgerService.ListEvidence",
 }
@@ -185,6 +189,8 @@ async def fill(ledger: Ledger) -> None:
         op.create_twin("pump-7", set={"flow": 1.0, "on": True}, model="m:1"),
         op.relate("pump-7", "feeds", "tank-1"),
         record("tank-1", batch("level", [1], [1.5]), batch("level", [24 * HOUR_US], [2.5])),
+        op.register_model(model("dtmi:utility:Pump;1", prop("flow", "double"))),
+        op.register_model(model("dtmi:utility:Tank;1")),
     )
     for flow in range(3):
         await ledger.twins.update("pump-7", set={"flow": float(flow)})

@@ -26,7 +26,9 @@ from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
-GUIDES = [DOCS / name for name in ("cli.md", "demos.md", "proofs.md", "sdk.md", "what-if.md")]
+GUIDES = [
+    DOCS / name for name in ("cli.md", "demos.md", "models.md", "proofs.md", "sdk.md", "what-if.md")
+]
 ALL = [FRONT_PAGE, *GUIDES, *sorted(OPERATIONS.glob("*.md"))]
 INSTALLING = [FRONT_PAGE, OPERATIONS / "install.md"]
 """Pages that begin without the program, and so clone it and build an environment."""

@@ -9,6 +9,8 @@ from twinledger.client.connecting import connect as connect
 from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.ledger import Ledger as Ledger
+from twinledger.client.models import AddedModels as AddedModels
+from twinledger.client.models import InvalidDocuments as InvalidDocuments
 from twinledger.client.operated_node import Leadership as Leadership
 from twinledger.client.operated_node import OperatedNode as OperatedNode
 from twinledger.client.operated_node import ShutOut as ShutOut
@@ -71,6 +73,7 @@ from twinledger.twins.access_rules import Permission as Permission
 from twinledger.twins.access_rules import Rule as Rule
 from twinledger.twins.access_rules import SignOff as SignOff
 from twinledger.twins.access_rules import Subject as Subject
+from twinledger.twins.models.records import ModelRecord as ModelRecord
 from twinledger.twins.range_totals import Totals as Totals
 from twinledger.twins.records import Action as Action
 from twinledger.twins.records import Origin as Origin

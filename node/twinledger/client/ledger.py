@@ -10,6 +10,7 @@ from twinledger.client.access import AccessControl
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.identities import Identities
+from twinledger.client.models import Models
 from twinledger.client.operated_node import OperatedNode
 from twinledger.client.operations import Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead, verified
@@ -48,6 +49,7 @@ class Ledger:
 
     Attributes:
         twins: Changes and reads twins.
+        models: Registers and reads the models of twins.
         identities: Admits, revokes and lists identities.
         access: Changes, reads and explains the policies of twins.
     """
@@ -59,6 +61,7 @@ class Ledger:
         self._reads = reads
         self._past = Past(session, reads)
         self.twins: Twins = Twins(sender, reads, self._past)
+        self.models: Models = Models(sender, reads)
         self.identities: Identities = Identities(session, sender, reads)
         self.access: AccessControl = AccessControl(sender, reads)
 

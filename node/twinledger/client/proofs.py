@@ -22,6 +22,7 @@ from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.verify import trusted_head, verify
+from twinledger.twins.models import model_key
 from twinledger.twins.range_totals import covering_keys
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -133,6 +134,12 @@ def totals(twin_id: str, series: str, start: Time, end: Time, *, hourly: bool = 
     """
     keys = covering_keys(twin_id, series, microseconds(start), microseconds(end), hourly=hourly)
     return state([key.encode() for key in keys])
+
+
+@checked
+def models(model_ids: Iterable[str]) -> Question:
+    """Asks for models as they were registered. `Models.resolve` names all that one builds on."""
+    return state(map(model_key, model_ids))
 
 
 @checked

@@ -10,9 +10,12 @@ The grants are part of the consortium's record, so a plan shows them and rests o
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 from twinledger.consortium.members import Consortium
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 
 GRANTS_MAX: Final = 128
@@ -42,3 +45,21 @@ def holder_of(consortium: Consortium, identifier: str) -> tuple[str, MemberName 
         return f"dtmi:{member.name}", member.name
     # The last segment is the model's own name, unless it is the only one.
     return ":".join([*segments[:2], *segments[2:-1][:1]]), None
+
+
+def require_namespaces(
+    consortium: Consortium, member: MemberName, model_ids: Iterable[str]
+) -> None:
+    """Raises NAMESPACE_DENIED, naming every missing namespace, unless a member holds all ids."""
+    holders = sorted(dict(holder_of(consortium, each) for each in model_ids).items())
+    taken, free = [], []
+    for namespace, holder in holders:
+        if holder is None or consortium.member(holder) is None:
+            free.append(namespace)
+        elif holder != member:
+            taken.append(f"{namespace} belongs to {holder}")
+    if free:
+        grant = Step.GRANT_NAMESPACE.inline(namespace=free, member=member)
+        taken.append(f"{member} needs a grant, which an admin proposes with {grant}")
+    if taken:
+        raise LedgerError(Code.NAMESPACE_DENIED, "; ".join(taken))

@@ -9,9 +9,10 @@ from a hostile leader.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Final
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
 
+from twinledger.consortium.operations.kind import OperationKind
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.limits import Limits
 
@@ -22,9 +23,15 @@ _AUTHOR: Final = 10
 
 def work_of(transaction: Transaction) -> int:
     """Returns the most that executing a transaction costs."""
-    authors = len(transaction.authors)
-    work = _TRANSACTION + _AUTHOR * authors * (1 + len(transaction.operations))
-    for kind, operation in transaction.operations:
+    return work_of_operations(transaction.operations, len(transaction.authors))
+
+
+def work_of_operations(
+    operations: Sequence[tuple[OperationKind[Any, Any], Any]], authors: int
+) -> int:
+    """Returns the most that a transaction of these operations and so many authors costs."""
+    work = _TRANSACTION + _AUTHOR * authors * (1 + len(operations))
+    for kind, operation in operations:
         work += kind.work
         if kind.extra_work is not None:
             work += kind.extra_work(operation, authors)

@@ -1,6 +1,7 @@
 """Reads and writes files that a user names. A failure is a LedgerError that names the file."""
 
-from collections.abc import Iterator
+import os
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -15,6 +16,30 @@ def errors_naming(path: Path, code: Code = Code.CONFIG_INVALID) -> Iterator[None
         yield
     except OSError as error:
         raise LedgerError(code, f"{path}: {error.strerror}") from error
+
+
+def read_json_files(paths: Iterable[Path], bytes_max: int) -> dict[str, bytes]:
+    """Returns the content of these files, and of the JSON files below these folders, by name.
+
+    Of a file with more than `bytes_max` it reads one byte more, so that the caller can refuse it.
+
+    Raises:
+        LedgerError: BAD_REQUEST if a file cannot be read, or a folder has none.
+    """
+    files = {os.path.realpath(file): file for path in paths for file in _json_files(path)}
+    contents = {}
+    for file in files.values():
+        with errors_naming(file, Code.BAD_REQUEST), file.open("rb") as stream:
+            contents[str(file)] = stream.read(bytes_max + 1)
+    return contents
+
+
+def _json_files(path: Path) -> list[Path]:
+    if not os.path.isdir(path):  # noqa: PTH112 - `Path.is_dir` raises for a name that is too long
+        return [path]
+    if files := sorted(each for each in path.rglob("*.json") if each.is_file()):
+        return files
+    raise LedgerError(Code.BAD_REQUEST, f"{path} has no .json files")
 
 
 def read_file(path: Path, code: Code) -> bytes:

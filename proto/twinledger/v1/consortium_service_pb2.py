@@ -23,36 +23,48 @@ _sym_db = _symbol_database.Default()
 
 
 from twinledger.v1 import governance_pb2 as twinledger_dot_v1_dot_governance__pb2
+from twinledger.v1 import model_pb2 as twinledger_dot_v1_dot_model__pb2
 from twinledger.v1 import operation_pb2 as twinledger_dot_v1_dot_operation__pb2
+from twinledger.v1 import twin_service_pb2 as twinledger_dot_v1_dot_twin__service__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&twinledger/v1/consortium_service.proto\x12\rtwinledger.v1\x1a\x1etwinledger/v1/governance.proto\x1a\x1dtwinledger/v1/operation.proto\"\xcc\x01\n\nNodeRecord\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x14\n\x0cpeer_address\x18\x02 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x03 \x01(\t\x12\r\n\x05voter\x18\x04 \x01(\x08\x12\x13\n\x0bwitness_key\x18\x05 \x01(\x0c\x12\x0f\n\x07log_key\x18\x06 \x01(\x0c\x12\x34\n\x0c\x63\x65rtificates\x18\x07 \x03(\x0b\x32\x1e.twinledger.v1.NodeCertificate\x12\x14\n\x0c\x64isqualified\x18\x08 \x01(\x08\"@\n\x06Member\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x05nodes\x18\x02 \x03(\x0b\x32\x19.twinledger.v1.NodeRecord\"\x99\x01\n\x0eIdentityRecord\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\x12!\n\x04role\x18\x03 \x01(\x0e\x32\x13.twinledger.v1.Role\x12\x0f\n\x07revoked\x18\x04 \x01(\x08\x12\x15\n\rvalid_from_us\x18\x05 \x01(\x03\x12\x16\n\x0evalid_until_us\x18\x06 \x01(\x03\"\x16\n\x14GetConsortiumRequest\"\xa8\x01\n\x15GetConsortiumResponse\x12\x10\n\x08\x63hain_id\x18\x01 \x01(\x0c\x12\x0c\n\x04name\x18\x02 \x01(\t\x12&\n\x07members\x18\x03 \x03(\x0b\x32\x15.twinledger.v1.Member\x12\x0e\n\x06height\x18\x04 \x01(\x04\x12\x0e\n\x06record\x18\x05 \x01(\x0c\x12\x10\n\x08protocol\x18\x06 \x01(\x0c\x12\x15\n\rblock_time_us\x18\x07 \x01(\x03\"@\n\x14ListProposalsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x15\n\rbefore_number\x18\x02 \x01(\x04\"\x8c\x01\n\x15ListProposalsResponse\x12\x30\n\tproposals\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.ProposalRecord\x12\x1a\n\x12next_before_number\x18\x02 \x01(\x04\x12\x0e\n\x06height\x18\x03 \x01(\x04\x12\x15\n\rblock_time_us\x18\x04 \x01(\x03\"0\n\x0eProposalRecord\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06record\x18\x02 \x01(\x0c\"R\n\x15ListIdentitiesRequest\x12\x0e\n\x06member\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x16\n\x0e\x61\x66ter_identity\x18\x03 \x01(\t\"x\n\x16ListIdentitiesResponse\x12\x31\n\nidentities\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.IdentityRecord\x12\x1b\n\x13next_after_identity\x18\x02 \x01(\t\x12\x0e\n\x06height\x18\x03 \x01(\x04\x32\xaa\x02\n\x11\x43onsortiumService\x12Z\n\rGetConsortium\x12#.twinledger.v1.GetConsortiumRequest\x1a$.twinledger.v1.GetConsortiumResponse\x12Z\n\rListProposals\x12#.twinledger.v1.ListProposalsRequest\x1a$.twinledger.v1.ListProposalsResponse\x12]\n\x0eListIdentities\x12$.twinledger.v1.ListIdentitiesRequest\x1a%.twinledger.v1.ListIdentitiesResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&twinledger/v1/consortium_service.proto\x12\rtwinledger.v1\x1a\x1etwinledger/v1/governance.proto\x1a\x19twinledger/v1/model.proto\x1a\x1dtwinledger/v1/operation.proto\x1a twinledger/v1/twin_service.proto\"\xcc\x01\n\nNodeRecord\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x14\n\x0cpeer_address\x18\x02 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x03 \x01(\t\x12\r\n\x05voter\x18\x04 \x01(\x08\x12\x13\n\x0bwitness_key\x18\x05 \x01(\x0c\x12\x0f\n\x07log_key\x18\x06 \x01(\x0c\x12\x34\n\x0c\x63\x65rtificates\x18\x07 \x03(\x0b\x32\x1e.twinledger.v1.NodeCertificate\x12\x14\n\x0c\x64isqualified\x18\x08 \x01(\x08\"@\n\x06Member\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x05nodes\x18\x02 \x03(\x0b\x32\x19.twinledger.v1.NodeRecord\"\x99\x01\n\x0eIdentityRecord\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\x12!\n\x04role\x18\x03 \x01(\x0e\x32\x13.twinledger.v1.Role\x12\x0f\n\x07revoked\x18\x04 \x01(\x08\x12\x15\n\rvalid_from_us\x18\x05 \x01(\x03\x12\x16\n\x0evalid_until_us\x18\x06 \x01(\x03\"\x16\n\x14GetConsortiumRequest\"\xa8\x01\n\x15GetConsortiumResponse\x12\x10\n\x08\x63hain_id\x18\x01 \x01(\x0c\x12\x0c\n\x04name\x18\x02 \x01(\t\x12&\n\x07members\x18\x03 \x03(\x0b\x32\x15.twinledger.v1.Member\x12\x0e\n\x06height\x18\x04 \x01(\x04\x12\x0e\n\x06record\x18\x05 \x01(\x0c\x12\x10\n\x08protocol\x18\x06 \x01(\x0c\x12\x15\n\rblock_time_us\x18\x07 \x01(\x03\"@\n\x14ListProposalsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x15\n\rbefore_number\x18\x02 \x01(\x04\"\x8c\x01\n\x15ListProposalsResponse\x12\x30\n\tproposals\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.ProposalRecord\x12\x1a\n\x12next_before_number\x18\x02 \x01(\x04\x12\x0e\n\x06height\x18\x03 \x01(\x04\x12\x15\n\rblock_time_us\x18\x04 \x01(\x03\"0\n\x0eProposalRecord\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06record\x18\x02 \x01(\x0c\"R\n\x15ListIdentitiesRequest\x12\x0e\n\x06member\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x16\n\x0e\x61\x66ter_identity\x18\x03 \x01(\t\"x\n\x16ListIdentitiesResponse\x12\x31\n\nidentities\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.IdentityRecord\x12\x1b\n\x13next_after_identity\x18\x02 \x01(\t\x12\x0e\n\x06height\x18\x03 \x01(\x04\"Y\n\x0bModelRecord\x12#\n\x05model\x18\x01 \x01(\x0b\x32\x14.twinledger.v1.Model\x12%\n\x06origin\x18\x02 \x01(\x0b\x32\x15.twinledger.v1.Origin\"#\n\x0fGetModelRequest\x12\x10\n\x08model_id\x18\x01 \x01(\t\">\n\x10GetModelResponse\x12*\n\x06record\x18\x01 \x01(\x0b\x32\x1a.twinledger.v1.ModelRecord\"H\n\x11ListModelsRequest\x12\x0e\n\x06prefix\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x10\n\x08\x61\x66ter_id\x18\x03 \x01(\t\"h\n\x12ListModelsResponse\x12+\n\x07records\x18\x01 \x03(\x0b\x32\x1a.twinledger.v1.ModelRecord\x12\x15\n\rnext_after_id\x18\x02 \x01(\t\x12\x0e\n\x06height\x18\x03 \x01(\x04\x32\xca\x03\n\x11\x43onsortiumService\x12Z\n\rGetConsortium\x12#.twinledger.v1.GetConsortiumRequest\x1a$.twinledger.v1.GetConsortiumResponse\x12Z\n\rListProposals\x12#.twinledger.v1.ListProposalsRequest\x1a$.twinledger.v1.ListProposalsResponse\x12]\n\x0eListIdentities\x12$.twinledger.v1.ListIdentitiesRequest\x1a%.twinledger.v1.ListIdentitiesResponse\x12K\n\x08GetModel\x12\x1e.twinledger.v1.GetModelRequest\x1a\x1f.twinledger.v1.GetModelResponse\x12Q\n\nListModels\x12 .twinledger.v1.ListModelsRequest\x1a!.twinledger.v1.ListModelsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.consortium_service_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_NODERECORD']._serialized_start=121
-  _globals['_NODERECORD']._serialized_end=325
-  _globals['_MEMBER']._serialized_start=327
-  _globals['_MEMBER']._serialized_end=391
-  _globals['_IDENTITYRECORD']._serialized_start=394
-  _globals['_IDENTITYRECORD']._serialized_end=547
-  _globals['_GETCONSORTIUMREQUEST']._serialized_start=549
-  _globals['_GETCONSORTIUMREQUEST']._serialized_end=571
-  _globals['_GETCONSORTIUMRESPONSE']._serialized_start=574
-  _globals['_GETCONSORTIUMRESPONSE']._serialized_end=742
-  _globals['_LISTPROPOSALSREQUEST']._serialized_start=744
-  _globals['_LISTPROPOSALSREQUEST']._serialized_end=808
-  _globals['_LISTPROPOSALSRESPONSE']._serialized_start=811
-  _globals['_LISTPROPOSALSRESPONSE']._serialized_end=951
-  _globals['_PROPOSALRECORD']._serialized_start=953
-  _globals['_PROPOSALRECORD']._serialized_end=1001
-  _globals['_LISTIDENTITIESREQUEST']._serialized_start=1003
-  _globals['_LISTIDENTITIESREQUEST']._serialized_end=1085
-  _globals['_LISTIDENTITIESRESPONSE']._serialized_start=1087
-  _globals['_LISTIDENTITIESRESPONSE']._serialized_end=1207
-  _globals['_CONSORTIUMSERVICE']._serialized_start=1210
-  _globals['_CONSORTIUMSERVICE']._serialized_end=1508
+  _globals['_NODERECORD']._serialized_start=182
+  _globals['_NODERECORD']._serialized_end=386
+  _globals['_MEMBER']._serialized_start=388
+  _globals['_MEMBER']._serialized_end=452
+  _globals['_IDENTITYRECORD']._serialized_start=455
+  _globals['_IDENTITYRECORD']._serialized_end=608
+  _globals['_GETCONSORTIUMREQUEST']._serialized_start=610
+  _globals['_GETCONSORTIUMREQUEST']._serialized_end=632
+  _globals['_GETCONSORTIUMRESPONSE']._serialized_start=635
+  _globals['_GETCONSORTIUMRESPONSE']._serialized_end=803
+  _globals['_LISTPROPOSALSREQUEST']._serialized_start=805
+  _globals['_LISTPROPOSALSREQUEST']._serialized_end=869
+  _globals['_LISTPROPOSALSRESPONSE']._serialized_start=872
+  _globals['_LISTPROPOSALSRESPONSE']._serialized_end=1012
+  _globals['_PROPOSALRECORD']._serialized_start=1014
+  _globals['_PROPOSALRECORD']._serialized_end=1062
+  _globals['_LISTIDENTITIESREQUEST']._serialized_start=1064
+  _globals['_LISTIDENTITIESREQUEST']._serialized_end=1146
+  _globals['_LISTIDENTITIESRESPONSE']._serialized_start=1148
+  _globals['_LISTIDENTITIESRESPONSE']._serialized_end=1268
+  _globals['_MODELRECORD']._serialized_start=1270
+  _globals['_MODELRECORD']._serialized_end=1359
+  _globals['_GETMODELREQUEST']._serialized_start=1361
+  _globals['_GETMODELREQUEST']._serialized_end=1396
+  _globals['_GETMODELRESPONSE']._serialized_start=1398
+  _globals['_GETMODELRESPONSE']._serialized_end=1460
+  _globals['_LISTMODELSREQUEST']._serialized_start=1462
+  _globals['_LISTMODELSREQUEST']._serialized_end=1534
+  _globals['_LISTMODELSRESPONSE']._serialized_start=1536
+  _globals['_LISTMODELSRESPONSE']._serialized_end=1640
+  _globals['_CONSORTIUMSERVICE']._serialized_start=1643
+  _globals['_CONSORTIUMSERVICE']._serialized_end=2101
 # @@protoc_insertion_point(module_scope)

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class ConsortiumServiceStub(object):
-    """Reads members, nodes and identities as this node has executed them.
+    """Reads members, nodes, identities and models as this node has executed them.
     """
 
     def __init__(self, channel):
@@ -50,10 +50,20 @@ class ConsortiumServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListIdentitiesRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListIdentitiesResponse.FromString,
                 _registered_method=True)
+        self.GetModel = channel.unary_unary(
+                '/twinledger.v1.ConsortiumService/GetModel',
+                request_serializer=twinledger_dot_v1_dot_consortium__service__pb2.GetModelRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.GetModelResponse.FromString,
+                _registered_method=True)
+        self.ListModels = channel.unary_unary(
+                '/twinledger.v1.ConsortiumService/ListModels',
+                request_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListModelsRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListModelsResponse.FromString,
+                _registered_method=True)
 
 
 class ConsortiumServiceServicer(object):
-    """Reads members, nodes and identities as this node has executed them.
+    """Reads members, nodes, identities and models as this node has executed them.
     """
 
     def GetConsortium(self, request, context):
@@ -77,6 +87,20 @@ class ConsortiumServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetModel(self, request, context):
+        """One model, without what it inherits.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListModels(self, request, context):
+        """Models in the order of their ids, a page at a time.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ConsortiumServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -95,6 +119,16 @@ def add_ConsortiumServiceServicer_to_server(servicer, server):
                     request_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListIdentitiesRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListIdentitiesResponse.SerializeToString,
             ),
+            'GetModel': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetModel,
+                    request_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.GetModelRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_consortium__service__pb2.GetModelResponse.SerializeToString,
+            ),
+            'ListModels': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListModels,
+                    request_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListModelsRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListModelsResponse.SerializeToString,
+            ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
             'twinledger.v1.ConsortiumService', rpc_method_handlers)
@@ -104,7 +138,7 @@ def add_ConsortiumServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class ConsortiumService(object):
-    """Reads members, nodes and identities as this node has executed them.
+    """Reads members, nodes, identities and models as this node has executed them.
     """
 
     @staticmethod
@@ -178,6 +212,60 @@ class ConsortiumService(object):
             '/twinledger.v1.ConsortiumService/ListIdentities',
             twinledger_dot_v1_dot_consortium__service__pb2.ListIdentitiesRequest.SerializeToString,
             twinledger_dot_v1_dot_consortium__service__pb2.ListIdentitiesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetModel(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.ConsortiumService/GetModel',
+            twinledger_dot_v1_dot_consortium__service__pb2.GetModelRequest.SerializeToString,
+            twinledger_dot_v1_dot_consortium__service__pb2.GetModelResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListModels(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.ConsortiumService/ListModels',
+            twinledger_dot_v1_dot_consortium__service__pb2.ListModelsRequest.SerializeToString,
+            twinledger_dot_v1_dot_consortium__service__pb2.ListModelsResponse.FromString,
             options,
             channel_credentials,
             insecure,

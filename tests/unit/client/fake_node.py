@@ -492,6 +492,12 @@ class FakeNode(
         self._meet(self.read_steps, None, context)
         return consortium_service_pb2.ListIdentitiesResponse(identities=self.identities)
 
+    def GetModel(self, request: Any, context: Any) -> Any:
+        raise NotImplementedError  # it needs real execution
+
+    def ListModels(self, request: Any, context: Any) -> Any:
+        raise NotImplementedError
+
     def GetStatus(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)
         return operator_service_pb2.GetStatusResponse(

@@ -8,12 +8,14 @@ from tests.unit.consortium.governed import World, admit, remove
 from tests.unit.execution.chain import MAKER, START_US, Chain, member
 from tests.unit.execution.hostile import ground, ruling, voting
 from tests.unit.ledger.wire import create, set_, update
+from tests.unit.twins.models.build import model
 from twinledger.client import operations
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.governance.changes import GrantNamespaces
-from twinledger.consortium.namespaces import GRANTS_MAX, holder_of
+from twinledger.consortium.namespaces import GRANTS_MAX, holder_of, require_namespaces
 from twinledger.consortium.rules import DEFAULT_RULES
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import MemberName
 from twinledger.proofs.wording.operations import describe
 from twinledger.v1.governance_pb2 import Propose
 from twinledger.v1.operation_pb2 import Operation
@@ -114,6 +116,26 @@ def test_malformed_namespaces_are_refused(namespaces: tuple[str, ...]):
     assert chain.outcome(proposal) == "BAD_PROPOSAL"
 
 
+def test_a_refusal_advises_no_grant_that_would_take_from_a_member():
+    world = World.of(4)
+    world.pass_(grant("d", "dtmi:org"))
+    world.pass_(remove("d"))
+    wanted = ["dtmi:a:Own;1", "dtmi:b:Pump;1", "dtmi:org:x:Y;1", "dtmi:Valve;1"]
+    with pytest.raises(LedgerError) as refused:
+        require_namespaces(world.consortium, MemberName("a"), wanted)
+    assert refused.value.detail.startswith("dtmi:b belongs to b; a needs a grant")
+    assert "grant-namespace dtmi:Valve dtmi:org a --profile" in refused.value.detail
+
+
+def test_the_holder_alone_registers_from_the_block_after_the_vote():
+    chain, register = Chain(), operations.register_model(model("dtmi:utility:x:Pump;1"))
+    chain.submit(operations.propose(ground(chain), grant("maker", "dtmi:utility:x")))
+    deciding = chain.sign(voting(chain, 1, approve=True), by=[MAKER])
+    _, early = chain.append(deciding, chain.sign(register, by=[MAKER]))
+    assert early.outcome == chain.outcome(register) == "NAMESPACE_DENIED"
+    assert chain.outcome(register, by=[MAKER]) == "COMMITTED"
+
+
 def test_a_proof_says_whether_namespaces_are_given_or_taken_back():
     given, taken = (
         describe(operations.propose(bytes(32), grant(to, "dtmi:a", "dtmi:b")), done=True)
@@ -138,3 +160,6 @@ def test_models_are_required_of_new_twins_from_the_block_after_the_vote():
     assert chain.outcome(create("new")) == "MODEL_REQUIRED"
     assert chain.outcome(operations.create_twin("new", model="a pump")) == "MODEL_REQUIRED"
     assert chain.outcome(update("old", set_("flow", "yes"))) == "COMMITTED"
+    modelled = operations.create_twin("new", model="dtmi:utility:Pump;1")
+    assert chain.outcome(modelled) == "MODEL_NOT_FOUND"
+    assert chain.submit(operations.register_model(model("dtmi:utility:Pump;1")), modelled).committed

@@ -117,6 +117,7 @@ OPERATIONS: dict[Code, Operation] = {
     Code.TOO_MANY_RULES: put_rule("signed", "everyone", Permission.READ),
     Code.MEMBER_NOT_FOUND: transfer("pump", "ghost"),
     Code.ALREADY_OWNER: transfer("pump", "utility"),
+    Code.NAMESPACE_DENIED: register_model(model("dtmi:maker:Empty;1")),
     Code.MODEL_EXISTS: register_model(model("dtmi:utility:Empty;1")),
     Code.MODEL_NOT_FOUND: create("new", model="dtmi:utility:Ghost;1"),
     Code.MODEL_VIOLATION: create("new", set_("x", 1), model="dtmi:utility:Empty;1"),

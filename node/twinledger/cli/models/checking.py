@@ -1,7 +1,6 @@
 """`twinledger model check`: checks DTDL files, offline."""
 
-import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
@@ -12,8 +11,7 @@ from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code
+from twinledger.files.user_files import read_json_files
 
 files_argument = click.argument(
     "paths",
@@ -39,7 +37,7 @@ def check(paths: tuple[Path, ...], as_json: bool) -> None:
     A folder stands for all .json files below it. Needs no network, so give the files of the
     models that yours extend or have as components too. Exits 1 if there are problems.
     """
-    parsed = parse(read_documents(paths))
+    parsed = parse(read_json_files(paths, DOCUMENT_BYTES_MAX))
     ids = [each.id for each in parsed.models]
     if parsed.problems:
         exit_with_problems(parsed.problems, as_json)
@@ -47,17 +45,6 @@ def check(paths: tuple[Path, ...], as_json: bool) -> None:
         print_json({"models": ids, "problems": []})
     else:
         click.echo("\n".join([*ids, f"{_counted(len(ids), 'model')}, no problems."]))
-
-
-def read_documents(paths: Iterable[Path]) -> dict[str, bytes]:
-    """Returns the content of these files, and of the JSON files below these folders, by name."""
-    files = {os.path.realpath(file): file for path in paths for file in _files(path)}
-    documents = {}
-    for file in files.values():
-        # One byte past the limit lets the parser refuse a huge file that was never read whole.
-        with errors_naming(file, Code.BAD_REQUEST), file.open("rb") as stream:
-            documents[str(file)] = stream.read(DOCUMENT_BYTES_MAX + 1)
-    return documents
 
 
 def exit_with_problems(problems: Sequence[Problem], as_json: bool) -> NoReturn:
@@ -68,16 +55,6 @@ def exit_with_problems(problems: Sequence[Problem], as_json: bool) -> NoReturn:
         more = "; there may be more" if len(problems) == PROBLEMS_MAX else ""
         click.echo("\n".join([*map(str, problems), f"{_counted(len(problems), 'problem')}{more}."]))
     click.get_current_context().exit(1)
-
-
-def _files(path: Path) -> Iterator[Path]:
-    if not path.is_dir():
-        yield path
-        return
-    files = sorted(each for each in path.rglob("*.json") if each.is_file())
-    if not files:
-        raise click.BadParameter(f"{click.format_filename(path)} has no .json files")
-    yield from files
 
 
 def _counted(count: int, noun: str) -> str:

@@ -3,6 +3,7 @@
 import click
 
 from twinledger.cli.models.checking import check
+from twinledger.cli.models.registry import add, list_models, prove, show, tree
 from twinledger.cli.shell.examples import ExampledGroup
 
 
@@ -14,5 +15,5 @@ def model() -> None:
     """
 
 
-for _command in (check,):
+for _command in (check, add, list_models, show, tree, prove):
     model.add_command(_command)

@@ -17,6 +17,7 @@ from twinledger.cli.shell.output import (
     time_text,
 )
 from twinledger.cli.shell.rendering import operations_text, print_differences, value_text
+from twinledger.cli.twins.modelled import units_of
 from twinledger.client import Cursor, Direction, Ledger, Timestamp, Twin, TwinSummary, TwinUpdate
 from twinledger.ledger.json_form import record_to_json
 
@@ -57,11 +58,16 @@ def get(
     connection: Connection,
 ) -> None:
     """Shows a twin: its properties, where each value came from, its relationships and series."""
-    twin = connection.run(lambda ledger: ledger.twins.get(twin_id, at=at, device_time=device_time))
+
+    async def work(ledger: Ledger) -> tuple[Twin, dict[str, str]]:
+        twin = await ledger.twins.get(twin_id, at=at, device_time=device_time)
+        return twin, {} if as_json else await units_of(ledger, twin)
+
+    twin, units = connection.run(work)
     if as_json:
         print_json(twin)
     else:
-        _print_twin(twin, full)
+        _print_twin(twin, units, full)
         _note_partial(twin)
 
 
@@ -116,7 +122,7 @@ def _note_partial(*twins: Twin | None) -> None:
         click.echo("Parts that this identity may not read are left out.", err=True)
 
 
-def _print_twin(twin: Twin, full: bool) -> None:
+def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
     print_fields(
         [
             ("twin", twin.id),
@@ -137,7 +143,7 @@ def _print_twin(twin: Twin, full: bool) -> None:
                 (
                     each.path,
                     each.section,
-                    value_text(each.value, full=full),
+                    value_text(each.value, full=full) + units.get(each.path, ""),
                     ",".join(each.origin.authors),
                     time_text(each.origin.observed_at_us),
                     time_text(each.origin.block_time_us),
@@ -159,7 +165,7 @@ def _print_twin(twin: Twin, full: bool) -> None:
                     each.count,
                     time_text(each.earliest_us),
                     time_text(each.latest_us),
-                    value_text(each.value, full=full),
+                    value_text(each.value, full=full) + units.get(each.name, ""),
                 )
                 for each in twin.series
             ],

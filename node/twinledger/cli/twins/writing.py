@@ -14,7 +14,17 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
 from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
 from twinledger.cli.shell.rendering import read_warnings
-from twinledger.client import Ledger, Operation, Simulation, Subject, TransactionReceipt, operations
+from twinledger.cli.twins.modelled import as_meant
+from twinledger.client import (
+    Code,
+    Ledger,
+    Operation,
+    Rejected,
+    Simulation,
+    Subject,
+    TransactionReceipt,
+    operations,
+)
 from twinledger.ledger.names import member_of
 
 _TWIN = click.argument("twin_id", metavar="ID")
@@ -55,11 +65,32 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
         operation, authors = build(**arguments), authors_of(connection, also)
         warnings = read_warnings([operation])
 
-        async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-            warnings.extend(await _unknown_member_warnings(ledger, operation))
+        async def attempt(ledger: Ledger, operation: Operation) -> TransactionReceipt | Simulation:
             if dry_run:
                 return await ledger.simulate(operation, co_authors=[a.name for a in authors[1:]])
             return await ledger.submit(operation, authors=authors)
+
+        async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+            warnings.extend(await _unknown_member_warnings(ledger, operation))
+            # The model is read only after a misfit, so most writes need no read and no right to it.
+            try:
+                result = await attempt(ledger, operation)
+            except Rejected as rejected:
+                if meant := await reread(ledger, rejected.code):
+                    return await attempt(ledger, meant)
+                raise
+            if isinstance(result, Simulation) and (
+                meant := await reread(ledger, result.receipt.code)
+            ):
+                return await attempt(ledger, meant)
+            return result
+
+        async def reread(ledger: Ledger, code: str | None) -> Operation | None:
+            """Returns the operation that the user meant, if the model shows that it is another."""
+            if code != Code.MODEL_VIOLATION:
+                return None
+            meant = build(**await as_meant(ledger, arguments))
+            return None if meant == operation else meant
 
         print_result(connection.run(send), warnings, as_json=as_json)
 

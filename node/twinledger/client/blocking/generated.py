@@ -17,6 +17,7 @@ from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.identities import Identities
 from twinledger.client.ledger import WINDOW, Ledger
+from twinledger.client.models import AddedModels, Document, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Change, Operation
 from twinledger.client.proofs import Proof, Question, TrustedHead
@@ -42,6 +43,7 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.roles import Role
 from twinledger.queries.trace import Direction
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals
 
 
@@ -313,6 +315,44 @@ class SyncTwins:
                 timeout_seconds=timeout_seconds,
             )
         )
+
+
+class SyncModels:
+    """`Models`, blocking."""
+
+    def __init__(self, wrapped: Models, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def add(self, *documents: Document, timeout_seconds: Seconds | None = None) -> AddedModels:
+        """Registers the models of DTDL documents, in any order, in as few transactions as possible.
+
+        See `Models.add`.
+        """
+        return self._thread.run(self._async.add(*documents, timeout_seconds=timeout_seconds))
+
+    def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
+        """Returns a model without what it inherits, and who registered it.
+
+        See `Models.get`.
+        """
+        return self._thread.run(self._async.get(model_id, timeout_seconds=timeout_seconds))
+
+    def resolve(
+        self, model_id: str, *, timeout_seconds: Seconds | None = None
+    ) -> dict[str, ModelRecord]:
+        """Returns a model and all that it extends or has as components, each after those it needs.
+
+        See `Models.resolve`.
+        """
+        return self._thread.run(self._async.resolve(model_id, timeout_seconds=timeout_seconds))
+
+    def list(self, *, prefix: str = "") -> Iterator[ModelRecord]:
+        """Yields the models whose ids begin with `prefix`, by id; pages are fetched as needed.
+
+        See `Models.list`.
+        """
+        return self._thread.iterate(self._async.list(prefix=prefix))
 
 
 class SyncIdentities:
@@ -652,6 +692,7 @@ class SyncLedger:
         self._async = wrapped
         self._thread = thread
         self.twins: SyncTwins = SyncTwins(wrapped.twins, thread)
+        self.models: SyncModels = SyncModels(wrapped.models, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
 

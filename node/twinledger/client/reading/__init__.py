@@ -4,8 +4,8 @@ Nothing here signs or submits a transaction.
 
 Read in this order: ``single_node`` (one question to one node), ``streams`` (streams that resume at
 another node) and ``plain_reads``; ``light_client`` (the newest certified head) with ``head_file``
-and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams`` and
-``verified_access``; ``proven_records`` and ``proven_trace`` (from claims to records);
-``agreement`` (reads while certification lags); ``whole_twins`` (lists with properties); and
-``past`` (twins as they were).
+and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams``,
+``verified_access`` and ``verified_models``; ``proven_records`` and ``proven_trace`` (from claims to
+records); ``agreement`` (reads while certification lags); ``whole_twins`` (lists with properties);
+and ``past`` (twins as they were).
 """

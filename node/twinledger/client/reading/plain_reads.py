@@ -19,7 +19,11 @@ from twinledger.client.reading.single_node import (
 )
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.chain import Block, Head
-from twinledger.client.records.consortium import ConsortiumState, identity_from_message
+from twinledger.client.records.consortium import (
+    ConsortiumState,
+    identity_from_message,
+    model_from_message,
+)
 from twinledger.client.records.receipts import Cursor, ProveReceipt, Stage, TransactionStatus
 from twinledger.client.records.twins import (
     Trace,
@@ -33,6 +37,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StateClaim
+from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
@@ -235,6 +240,38 @@ class PlainReads:
             for record in records:
                 yield record
             if not request.after_identity:
+                return
+
+    async def models(
+        self, model_ids: Sequence[str], timeout_seconds: float | None
+    ) -> dict[str, ModelRecord]:
+        """Returns those of some models that are registered."""
+
+        async def attempt(node: RemoteNode, seconds: float) -> ModelRecord | None:
+            answer = await node.consortium.GetModel(request, timeout=seconds)
+            return model_from_message(answer.record) if answer.HasField("record") else None
+
+        records = {}
+        for model_id in model_ids:
+            request = consortium_service_pb2.GetModelRequest(model_id=model_id)
+            if record := await self._session.read(attempt, timeout_seconds):
+                records[model_id] = record
+        return records
+
+    async def model_list(
+        self, request: consortium_service_pb2.ListModelsRequest
+    ) -> AsyncGenerator[ModelRecord, None]:
+        """Yields models, page by page."""
+
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[list[ModelRecord], str]:
+            page = await node.consortium.ListModels(request, timeout=seconds)
+            return [model_from_message(each) for each in page.records], page.next_after_id
+
+        while True:
+            records, request.after_id = await self._session.read(attempt)
+            for record in records:
+                yield record
+            if not request.after_id:
                 return
 
 

@@ -19,7 +19,12 @@ from twinledger.client.connection.all_members import ReportedAnswer
 from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.reading import proven_trace, verified_access, verified_streams
+from twinledger.client.reading import (
+    proven_trace,
+    verified_access,
+    verified_models,
+    verified_streams,
+)
 from twinledger.client.reading.agreement import agreed
 from twinledger.client.reading.light_client import KEYS_PER_QUESTION, LightClient
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
@@ -48,6 +53,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
+from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
@@ -423,6 +429,34 @@ class VerifiedReads:
             record = IdentityRecord.decode(IdentityName(name), raw)
             records.append(record.within(consortium))
         return records
+
+    async def models(
+        self, model_ids: Sequence[str], timeout_seconds: float | None
+    ) -> dict[str, ModelRecord]:
+        """Returns those of some models that are registered."""
+        return await verified_models.models(self._light, model_ids, timeout_seconds)
+
+    async def model_list(
+        self, request: consortium_service_pb2.ListModelsRequest
+    ) -> AsyncGenerator[ModelRecord, None]:
+        """Yields proven models; completeness is not proven."""
+
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[ModelRecord], str]:
+            page = await node.consortium.ListModels(request, timeout=seconds)
+            ids = [each.model.id for each in page.records]
+            _check_ascending(request.after_id, ids, page.next_after_id)
+            proven, height = await verified_models.proven(self._light, ids, seconds, page.height)
+            if len(proven) < len(ids) and height >= page.height:
+                raise LedgerError(Code.ANSWER_UNPROVEN, "it lists a model that is not there")
+            return proven.values(), page.next_after_id and _last_certified([*proven])
+
+        while True:
+            records, request.after_id = await self._session.read(attempt)
+            for each in records:
+                if each.model.id.startswith(request.prefix):
+                    yield each
+            if not request.after_id:
+                return
 
 
 Reads: TypeAlias = VerifiedReads | PlainReads

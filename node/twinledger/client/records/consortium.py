@@ -1,8 +1,9 @@
-"""The consortium and its identities, as reads return them."""
+"""The consortium with its identities and models, as reads return them."""
 
 from dataclasses import dataclass, field
 
 from twinledger.arguments.checking import checked_methods
+from twinledger.client.records.twins import origin_from_message
 from twinledger.consortium.governance.changes import Change
 from twinledger.consortium.governance.plan import Plan, plan
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
@@ -12,6 +13,7 @@ from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
+from twinledger.twins.models import ModelRecord, read_model
 from twinledger.v1 import consortium_service_pb2
 
 
@@ -85,3 +87,9 @@ def identity_from_message(message: consortium_service_pb2.IdentityRecord) -> Ide
         valid_from_us=message.valid_from_us,
         valid_until_us=message.valid_until_us,
     )
+
+
+def model_from_message(message: consortium_service_pb2.ModelRecord) -> ModelRecord:
+    """Converts an unproven model. It is validated, because its names appear in output."""
+    read_model(message.model)
+    return ModelRecord(message.model, origin_from_message(message.origin))

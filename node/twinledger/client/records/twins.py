@@ -16,7 +16,8 @@ from twinledger.twins.records import Action, Origin, Property, Relationship, Ser
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
 
-def _origin(message: twin_service_pb2.Origin) -> Origin:
+def origin_from_message(message: twin_service_pb2.Origin) -> Origin:
+    """Converts the protobuf message of a write's origin."""
     return Origin(
         TransactionId(message.transaction_id),
         tuple(map(IdentityName, message.authors)),
@@ -36,17 +37,17 @@ def _property(message: twin_service_pb2.Property) -> Property:
         PropertyPath(message.path),
         _section(message.section),
         from_message(message.value),
-        _origin(message.origin),
+        origin_from_message(message.origin),
     )
 
 
 def _relationship(message: twin_service_pb2.Relationship) -> Relationship:
     name, target_id = RelationshipName(message.name), TwinId(message.target_id)
-    return Relationship(name, target_id, _origin(message.origin))
+    return Relationship(name, target_id, origin_from_message(message.origin))
 
 
 def _series(message: twin_service_pb2.Series) -> Series:
-    value, origin = from_message(message.value), _origin(message.origin)
+    value, origin = from_message(message.value), origin_from_message(message.origin)
     return Series(
         message.name, message.count, message.earliest_us, message.latest_us, value, origin
     )
@@ -257,7 +258,7 @@ class TwinUpdate:
             message.version,
             message.operation,
             message.operation_index,
-            _origin(message.origin),
+            origin_from_message(message.origin),
             resume_at or Cursor.from_message(message.origin.cursor),
             message.withheld,
         )

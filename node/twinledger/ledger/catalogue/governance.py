@@ -71,11 +71,6 @@ GOVERNANCE: dict[Code, Entry] = {
         "Reject it with a vote instead.",
         DENIED,
     ),
-    Code.MODEL_REQUIRED: Entry(
-        "The members have agreed that every new twin has a registered model",
-        "Give the id of one as the twin's model (--model).",
-        STATE,
-    ),
     Code.MEMBER_CONFLICT: Entry(
         "Two parts of the consortium would have the same name or key",
         "Use another name or key, as the message says.",

@@ -1,7 +1,8 @@
 """Errors about models, and about writes that do not fit one."""
 
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.entry import EXISTS, INVALID, MISSING, STATE, Entry
+from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, MISSING, STATE, Entry
+from twinledger.ledger.catalogue.steps import Step
 
 MODELS: dict[Code, Entry] = {
     Code.MODEL_INVALID: Entry(
@@ -21,9 +22,21 @@ MODELS: dict[Code, Entry] = {
     ),
     Code.MODEL_NOT_FOUND: Entry(
         "No model with this id is registered",
-        "Check the id and its version, or register the model first. A twin whose model does not"
-        " begin with dtmi: is not checked.",
+        f"Check the id and its version with {Step.LIST_MODELS}, or register the model first. In a"
+        " shell, put the id in quotes. A twin whose model does not begin with dtmi: is not"
+        " checked.",
         MISSING,
+    ),
+    Code.MODEL_REQUIRED: Entry(
+        "The members have agreed that every new twin has a registered model",
+        f"Give one as the twin's model (--model); {Step.LIST_MODELS} names them.",
+        STATE,
+    ),
+    Code.NAMESPACE_DENIED: Entry(
+        "Your member may not register a model under this id",
+        "Try again once the members have voted for a grant, or let the id begin with dtmi: and your"
+        " member's name, as in dtmi:maker:Pump;1.",
+        DENIED,
     ),
     Code.MODEL_VIOLATION: Entry(
         "This does not fit the twin's model",

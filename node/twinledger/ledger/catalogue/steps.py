@@ -36,6 +36,7 @@ class Step(Enum):
     MAKE_KEY = "keygen NEW_IDENTITY --out KEY_FILE"
     LIST_IDENTITIES = "identity list --profile PROFILE"
     EXPLAIN_ACCESS = "access explain IDENTITY TWIN --profile PROFILE"
+    LIST_MODELS = "model list --profile PROFILE"
 
     ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"
     PROVE_TRANSACTION = "tx prove TRANSACTION_ID --out PROOF_FILE --profile PROFILE"
@@ -50,6 +51,7 @@ class Step(Enum):
     SHOW_CONSORTIUM = "consortium show --profile PROFILE"
     LIST_PROPOSALS = "consortium proposals --profile PROFILE"
     VOTE = "consortium vote NUMBER --approve --profile THEIR_PROFILE"
+    GRANT_NAMESPACE = "consortium propose grant-namespace NAMESPACE MEMBER --profile PROFILE"
     LIST_EVIDENCE = "consortium evidence list --profile PROFILE"
     SUBMIT_EVIDENCE = "consortium evidence submit WITNESS --profile PROFILE"
 

@@ -1,9 +1,9 @@
-"""ConsortiumService: members, nodes and identities as this node has executed them."""
+"""ConsortiumService: members, nodes, identities and models as this node has executed them."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import islice
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from twinledger.consortium.governance.proposals import count, proposal_key
 from twinledger.consortium.governance.protocol import PROTOCOL_KEY
@@ -14,6 +14,7 @@ from twinledger.consortium.identities import (
     identity_key,
 )
 from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
+from twinledger.ledger import names
 from twinledger.ledger.names import IdentityName
 from twinledger.node.calls.methods import (
     FIELDS,
@@ -21,10 +22,14 @@ from twinledger.node.calls.methods import (
     page_size,
     rpc,
 )
-from twinledger.node.services.rendering import identity_message, member_message
+from twinledger.node.services.rendering import identity_message, member_message, origin_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
+from twinledger.twins.models import ModelRecord, model_key
 from twinledger.v1 import consortium_service_pb2 as pb
+
+_PAGE_BYTES: Final = 1 << 20
+"""A page of models ends with the one that takes it past this size."""
 
 
 @dataclass(slots=True)
@@ -84,6 +89,32 @@ class ConsortiumService:
                 next_after_identity=page[size - 1].identity if len(page) > size else "",
                 height=state.applied_height or 0,
             )
+
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def get_model(self, request: pb.GetModelRequest) -> pb.GetModelResponse:
+        """Returns a model, if it is registered."""
+        with self.chain.snapshot() as state:
+            raw = state.get(model_key(names.model(request.model_id)))
+        return pb.GetModelResponse(record=None if raw is None else _model_message(raw))
+
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def list_models(self, request: pb.ListModelsRequest) -> pb.ListModelsResponse:
+        """Returns a page of models."""
+        size, room = page_size(request.page_size), _PAGE_BYTES
+        with self.chain.snapshot() as state:
+            page = pb.ListModelsResponse(height=state.applied_height or 0)
+            for _, raw in state.scan_after(model_key(request.prefix), model_key(request.after_id)):
+                if len(page.records) == size or room < 0:
+                    page.next_after_id = page.records[-1].model.id
+                    break
+                page.records.append(_model_message(raw))
+                room -= len(raw)
+            return page
+
+
+def _model_message(raw: bytes) -> pb.ModelRecord:
+    record = ModelRecord.decode(raw)
+    return pb.ModelRecord(model=record.model, origin=origin_message(record.origin))
 
 
 def _identities(state: ChainReader, member: str, after: str) -> Iterator[IdentityRecord]:

@@ -15,8 +15,20 @@ from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
 from twinledger.proofs.wording.leaves import LEAF_WORDS, count_leaves, words_at
 from twinledger.proofs.wording.operations import describe
-from twinledger.proofs.wording.phrases import day, moment, name, names, plural, rounded, value
+from twinledger.proofs.wording.phrases import (
+    day,
+    listing,
+    moment,
+    name,
+    names,
+    plural,
+    rounded,
+    value,
+)
 from twinledger.twins import state_kinds
+from twinledger.twins.models import ModelRecord, read_model
+from twinledger.twins.models.describing import own_parts
+from twinledger.twins.models.records import MODELS
 from twinledger.v1 import operation_pb2
 
 Facts: TypeAlias = dict[str, Any]
@@ -200,7 +212,10 @@ def _head(_: claims.HeadClaim, header: BlockHeader, facts: Facts) -> Iterator[st
     yield f"On {_when(header)} the ledger {ledger} was shared by the companies {members}."
 
 
-def _state(_: claims.StateClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+def _state(claim: claims.StateClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+    if claim.values and all(each.key.startswith(MODELS) and each.value for each in claim.values):
+        yield from _models([ModelRecord.decode(each.value or b"") for each in claim.values], header)
+        return
     if "totals" in facts:
         yield from _totals(header, facts)
         return
@@ -236,6 +251,25 @@ def _figures(totals: Facts) -> str:
         f": {part}minimum {totals['min']}, maximum {totals['max']}, sum {rounded(totals['sum'])},"
         f" mean {rounded(totals['mean'])}"
     )
+
+
+def _models(records: list[ModelRecord], header: BlockHeader) -> Iterator[str]:
+    needs = {each.model.id: read_model(each.model).needs for each in records}
+    needed = {model_id for each in needs.values() for model_id in each}
+    for record in sorted(records, key=lambda each: each.model.id in needed):
+        model, origin = record.model, record.origin
+        yield (
+            f"On {_when(header)} the ledger held the model {model.id}, which"
+            f" {names(origin.authors)} registered on {day(origin.block_time_us)}."
+        )
+        if model.extends:
+            yield f"It extends {listing(model.extends)}."
+        for part in own_parts(model):
+            kind = f"writable {part.kind}" if part.content.property.writable else part.kind
+            about = " in ".join(filter(None, (part.type_text, part.unit())))
+            yield f"It has the {kind} {part.path}{f' ({about})' if about else ''}."
+    if absent := sorted(needed - needs.keys()):
+        yield f"This file does not show {listing(absent)}."
 
 
 _SUMMARIES: Final[dict[str, Callable[[Any, BlockHeader, Facts], Iterable[str]]]] = {

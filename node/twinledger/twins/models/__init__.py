@@ -6,7 +6,7 @@ model (`model_of`) and searches it in place, so there is no cache to miss (decis
 
 Read in this order: ``table`` (the compiled form), ``definition`` (a model by itself), ``compiling``
 (with its parents and components), ``checking`` (names and values), ``standard`` (the schemas that
-DTDL defines) and ``records`` (models in the state).
+DTDL defines) and ``records`` (models in the state). ``describing`` is for people only.
 """
 
 from twinledger.twins.models.checking import (

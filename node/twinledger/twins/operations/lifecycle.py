@@ -21,6 +21,7 @@ from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission
 from twinledger.twins.change import origin_of_write, store_update
 from twinledger.twins.models import CompiledModel, model_of
+from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.guard import Guard, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
@@ -112,7 +113,7 @@ def create(state: StateDraft, operation: CreateTwin, context: Context) -> Event:
     require_keeper(context, owner, f"creating {twin_id}")
     if find_twin(state, twin_id) is not None:
         raise LedgerError(Code.TWIN_EXISTS, twin_id)
-    if context.agreed.rules.require_models and not operation.model.startswith("dtmi:"):
+    if context.agreed.rules.require_models and not operation.model.startswith(CHECKED_PREFIX):
         raise LedgerError(Code.MODEL_REQUIRED, f"{twin_id} names none")
     unborn = TwinRecord(
         twin_id=twin_id,

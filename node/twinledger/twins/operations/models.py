@@ -5,11 +5,12 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from twinledger.consortium.namespaces import require_namespaces
 from twinledger.consortium.operations.kind import Context, OperationKind
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event, EventKind
-from twinledger.ledger.state import StateDraft, StateView
+from twinledger.ledger.state import StateDraft
 from twinledger.twins.change import origin_of_write
 from twinledger.twins.models import Definition, compile_model, find_model, read_model
 from twinledger.twins.models.records import store_model
@@ -28,23 +29,16 @@ def register_model(state: StateDraft, definition: Definition, context: Context) 
     """Registers a model for the first author's member.
 
     Raises:
-        LedgerError: ACCESS_DENIED, MODEL_EXISTS, MODEL_NOT_FOUND, MODEL_INVALID or MODEL_TOO_LARGE.
+        LedgerError: ACCESS_DENIED, NAMESPACE_DENIED, MODEL_EXISTS, MODEL_NOT_FOUND, MODEL_INVALID
+            or MODEL_TOO_LARGE.
     """
     require_keeper(context, context.first_member, f"registering {definition.id}")
-    require_namespace(state, definition.id, context)
+    require_namespaces(context.agreed, context.first_member, [definition.id])
     if find_model(state, definition.id) is not None:
         raise LedgerError(Code.MODEL_EXISTS, definition.id)
     compiled = compile_model(definition, partial(find_model, state))
     store_model(state, definition, compiled, origin_of_write(context, None))
     return Event(EventKind.MODEL_REGISTERED, definition.id, 0)
-
-
-def require_namespace(_state: StateView, model_id: str, context: Context) -> None:
-    """Raises ACCESS_DENIED unless the first author's member may register a model with this id."""
-    own = f"dtmi:{context.first_member}:"
-    if not model_id.startswith(own):
-        detail = f"{context.first_member} may register ids that begin with {own}, not {model_id}"
-        raise LedgerError(Code.ACCESS_DENIED, detail)
 
 
 KINDS: Final = (

@@ -1,0 +1,248 @@
+"""`ledger.models`: registers DTDL documents as models, and reads models."""
+
+import asyncio
+import json
+import os
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, MutableSequence, Sequence
+from dataclasses import dataclass
+from graphlib import TopologicalSorter
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Seconds
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.operations import Operation, register_model
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.consortium.namespaces import require_namespaces
+from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
+from twinledger.dtdl.problems import Problem
+from twinledger.execution.work import work_of_operations
+from twinledger.files.user_files import read_json_files
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.ledger.untrusted import printable
+from twinledger.twins.models import ModelRecord, read_model
+from twinledger.twins.models.describing import difference
+from twinledger.twins.operations.registry import read_operation
+from twinledger.v1 import consortium_service_pb2
+from twinledger.v1.model_pb2 import Model
+
+Document: TypeAlias = str | os.PathLike[str] | Mapping[str, Any] | Sequence[Mapping[str, Any]]
+"""The path of a DTDL file or of a folder of them, or a document as `json.load` returns it."""
+
+_PAGE_SIZE: Final = 500
+_ENVELOPE_BYTES: Final = 512
+"""More than a transaction of one author has besides its operations."""
+_FIELD_BYTES: Final = 4
+"""The most that an operation's tag and length take."""
+_NAMED_MAX: Final = 5
+
+
+class InvalidDocuments(LedgerError):  # noqa: N818 - it is a finding about the documents
+    """The documents cannot be registered, and nothing was sent.
+
+    Attributes:
+        problems: Each with its document, model, path and rule, as `model check` prints them.
+    """
+
+    def __init__(self, problems: Sequence[Problem]) -> None:
+        super().__init__(Code.MODEL_INVALID, _first_of([str(each) for each in problems], " "))
+        self.problems: tuple[Problem, ...] = tuple(problems)
+
+
+@dataclass(frozen=True, slots=True)
+class AddedModels:
+    """The outcome of `Models.add`. Like the receipt of any write, it is a node's word.
+
+    Attributes:
+        added: The ids of the models that this call registered, each after those that it needs.
+        unchanged: The ids of those that were registered already, with the same content.
+        receipts: The receipt of each transaction.
+    """
+
+    added: tuple[str, ...]
+    unchanged: tuple[str, ...]
+    receipts: tuple[TransactionReceipt, ...]
+
+
+@checked_methods
+class Models:
+    """A ledger's models, as `ledger.models`. Every identity may read all of them."""
+
+    def __init__(self, sender: Sender, reads: Reads) -> None:
+        self._sender = sender
+        self._reads = reads
+
+    async def add(
+        self, *documents: Document, timeout_seconds: Seconds | None = None
+    ) -> AddedModels:
+        """Registers the models of DTDL documents, in any order, in as few transactions as possible.
+
+        They may build on registered models. Everything is checked before anything is sent. Models
+        that are registered with the same content are skipped, so after an interruption call it
+        again. `timeout_seconds` applies to each read and each transaction.
+
+        Raises:
+            InvalidDocuments: the documents have problems.
+            LedgerError: MODEL_EXISTS if an id is registered with other content; NAMESPACE_DENIED,
+                naming every missing namespace; the errors of `Ledger.submit`.
+        """
+        models = await self._parse(documents, timeout_seconds)
+        receipts: list[TransactionReceipt] = []
+        for repeats_left in reversed(range(len(models) + 1)):
+            try:
+                await self._register(models, receipts, timeout_seconds)
+                break
+            except Rejected as rejected:
+                # Another call was sooner, perhaps an interrupted one. Reads now see its block, so
+                # each repeat has at least one model less to register.
+                if rejected.code is not Code.MODEL_EXISTS or not repeats_left:
+                    raise
+        added = dict.fromkeys(event.subject for each in receipts for event in each.events)
+        return AddedModels(
+            tuple(each.id for each in models if each.id in added),
+            tuple(each.id for each in models if each.id not in added),
+            tuple(receipts),
+        )
+
+    async def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
+        """Returns a model without what it inherits, and who registered it.
+
+        Raises:
+            LedgerError: MODEL_NOT_FOUND, which is proven only to admins and auditors.
+        """
+        records = await self._reads.models([names.model(model_id)], timeout_seconds)
+        if model_id not in records:
+            raise LedgerError(Code.MODEL_NOT_FOUND, model_id)
+        return records[model_id]
+
+    async def resolve(
+        self, model_id: str, *, timeout_seconds: Seconds | None = None
+    ) -> dict[str, ModelRecord]:
+        """Returns a model and all that it extends or has as components, each after those it needs.
+
+        Raises:
+            LedgerError: as `get` does.
+        """
+        records = await self._with_needed([names.model(model_id)], timeout_seconds)
+        if model_id not in records:
+            raise LedgerError(Code.MODEL_NOT_FOUND, model_id)
+        return records
+
+    def list(self, *, prefix: str = "") -> AsyncGenerator[ModelRecord, None]:
+        """Yields the models whose ids begin with `prefix`, by id; pages are fetched as needed.
+
+        Each model is proven, but the completeness of the list is not.
+        """
+        request = consortium_service_pb2.ListModelsRequest(
+            prefix=names.model(prefix), page_size=_PAGE_SIZE
+        )
+        return self._reads.model_list(request)
+
+    async def _with_needed(
+        self, model_ids: Sequence[str], timeout_seconds: float | None
+    ) -> dict[str, ModelRecord]:
+        """Returns the registered ones of some models with all that they need, the needed first."""
+        records = await self._reads.models(model_ids, timeout_seconds)
+        needs: dict[str, tuple[str, ...]] = {}
+        while unread := [each for each in records if each not in needs]:
+            needs |= {each: read_model(records[each].model).needs for each in unread}
+            wanted = sorted({need for each in unread for need in needs[each]} - records.keys())
+            records |= await self._reads.models(wanted, timeout_seconds)
+            if absent := [each for each in wanted if each not in records]:
+                raise LedgerError(Code.ANSWER_UNPROVEN, f"the model {absent[0]} was withheld")
+        return {each: records[each] for each in TopologicalSorter(needs).static_order()}
+
+    async def _parse(
+        self, documents: Sequence[Document], timeout_seconds: float | None
+    ) -> tuple[Model, ...]:
+        texts = await asyncio.to_thread(_texts, documents)
+        parsed = await asyncio.to_thread(parse, texts)
+        if parsed.missing:
+            known = await self._with_needed(parsed.missing, timeout_seconds)
+            parsed = await asyncio.to_thread(parse, texts, [each.model for each in known.values()])
+        if parsed.problems:
+            raise InvalidDocuments(parsed.problems)
+        return parsed.models
+
+    async def _register(
+        self,
+        models: Sequence[Model],
+        receipts: MutableSequence[TransactionReceipt],
+        timeout_seconds: float | None,
+    ) -> None:
+        """Registers the models that are not on the ledger, and appends the receipts."""
+        registered = await self._reads.models([each.id for each in models], timeout_seconds)
+        _require_same(models, registered)
+        new = [each for each in models if each.id not in registered]
+        if not new:
+            return
+        member = names.member_of(self._sender.signer().identity)
+        agreed = (await self._reads.consortium(timeout_seconds, allow_uncertified=False)).consortium
+        require_namespaces(agreed, member, [each.id for each in new])
+        for batch in [*packed(new, agreed.limits)]:
+            signed = self._sender.sign(batch)
+            status = await self._sender.submit(signed, timeout_seconds=timeout_seconds)
+            receipts.append(receipt_of(status))
+
+
+def packed(models: Iterable[Model], limits: Limits) -> Iterator[list[Operation]]:
+    """Yields the operations that register models, in order, as many at a time as the limits allow.
+
+    Raises:
+        LedgerError: MODEL_TOO_LARGE if one of them fits no transaction.
+    """
+    room_bytes = limits.max_transaction_bytes - _ENVELOPE_BYTES
+    fixed_work = work_of_operations((), authors=1)
+    room_work = limits.max_block_work - fixed_work
+    batch: list[Operation] = []
+    batch_bytes = batch_work = 0
+    for model in models:
+        operation = register_model(model)
+        size = operation.ByteSize() + _FIELD_BYTES
+        work = work_of_operations([read_operation(operation, limits)], authors=1) - fixed_work
+        if size > room_bytes or work > room_work:
+            limit = "max_transaction_bytes" if size > room_bytes else "max_block_work"
+            raise LedgerError(Code.MODEL_TOO_LARGE, f"{model.id} exceeds this ledger's {limit}")
+        is_full = batch_bytes + size > room_bytes or batch_work + work > room_work
+        if is_full or len(batch) == limits.max_operations:
+            yield batch
+            batch, batch_bytes, batch_work = [], 0, 0
+        batch.append(operation)
+        batch_bytes, batch_work = batch_bytes + size, batch_work + work
+    yield batch
+
+
+def _texts(documents: Sequence[Document]) -> dict[str, bytes]:
+    """Returns the JSON of each document, under its file's name or its number."""
+    paths, texts = [], {}
+    for number, document in enumerate(documents, start=1):
+        if isinstance(document, str | os.PathLike):
+            paths.append(Path(document))
+            continue
+        try:
+            texts[f"document {number}"] = json.dumps(document).encode()
+        except (TypeError, ValueError, RecursionError) as error:
+            raise LedgerError(Code.BAD_REQUEST, f"document {number} is not JSON: {error}") from None
+    return read_json_files(paths, DOCUMENT_BYTES_MAX) | texts
+
+
+def _require_same(models: Iterable[Model], registered: Mapping[str, ModelRecord]) -> None:
+    """Raises MODEL_EXISTS, with the first difference, if an id is registered with other content."""
+    clashes = [
+        f"{model.id}, by {printable(record.origin.authors[0])} in block {record.origin.height};"
+        f" yours {difference(record.model, model)}"
+        for model in models
+        if (record := registered.get(model.id)) and record.model != model
+    ]
+    if clashes:
+        raise LedgerError(Code.MODEL_EXISTS, _first_of(clashes, ". "))
+
+
+def _first_of(texts: Sequence[str], separator: str) -> str:
+    more = [f"And {len(texts) - _NAMED_MAX} more"] if len(texts) > _NAMED_MAX else []
+    return separator.join([*texts[:_NAMED_MAX], *more])

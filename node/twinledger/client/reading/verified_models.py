@@ -1,0 +1,47 @@
+"""Proves models with the claim `state`. A model never changes, so any certified height will do."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from twinledger.client.reading.light_client import LightClient
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.reading.verified_access import check_denial
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.proofs.bundle import MAX_BYTES
+from twinledger.twins.models import ModelRecord, model_key
+from twinledger.twins.models.definition import DEFINITION_BYTES_MAX
+
+_MODELS_PER_QUESTION: Final = MAX_BYTES // (2 * DEFINITION_BYTES_MAX)
+"""So many of the largest models fit one claim, with their proofs."""
+
+
+async def models(
+    light: LightClient, model_ids: Sequence[str], timeout_seconds: float | None
+) -> dict[str, ModelRecord]:
+    """Returns those of some models that are registered; see `Models.get` for the others."""
+    try:
+        return (await proven(light, model_ids, timeout_seconds))[0]
+    except LedgerError as error:
+        if error.code is not Code.ACCESS_DENIED:
+            raise
+    # The proof of an absence may disclose a key that is hidden from this caller.
+    await check_denial(light, timeout_seconds)
+    hint = await PlainReads(light.session).models(model_ids, timeout_seconds)
+    height = max((each.origin.height for each in hint.values()), default=0)
+    return (await proven(light, [*hint], timeout_seconds, height))[0]
+
+
+async def proven(
+    light: LightClient,
+    model_ids: Sequence[str],
+    timeout_seconds: float | None,
+    hint_height: int = 0,
+) -> tuple[dict[str, ModelRecord], int]:
+    """Returns those of some models that are registered, and the lowest height of their proofs."""
+    records, heights = dict[str, ModelRecord](), list[int]()
+    for start in range(0, len(model_ids), _MODELS_PER_QUESTION):
+        keys = {each: model_key(each) for each in model_ids[start : start + _MODELS_PER_QUESTION]}
+        values, height = await light.state(keys.values(), timeout_seconds, hint_height=hint_height)
+        records |= {each: ModelRecord.decode(raw) for each in keys if (raw := values[keys[each]])}
+        heights.append(height)
+    return records, min(heights, default=hint_height)
