@@ -10,7 +10,9 @@ between two points of one chain.
 
 import random
 import tempfile
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from itertools import count, islice
 from pathlib import Path
 
@@ -29,7 +31,8 @@ from twinledger.storage.snapshots.format import raft_snapshot
 
 SENSORS = 200
 DAY_S = 86_400
-_KEPT_HEIGHTS = 4
+KEPT_HEIGHTS = 4
+LIFETIME_US = RANGES["max_lifetime_us"][0]
 _FIRST_BLOCKS = 20
 """Blocks before the first measurement: more than the kept heights and a transaction's lifetime."""
 
@@ -54,18 +57,19 @@ def bytes_per_reading(sending: Sending, readings: int, *, pruned: bool) -> float
     """Returns by how much a data folder grows with each of about so many readings."""
     blocks = max(1, readings // sending.readings_in_block)
     first = _FIRST_BLOCKS + SENSORS // sending.readings_in_block  # every sensor has reported
-    before, after = (_folder_bytes(sending, each, pruned) for each in (first, first + blocks))
+    before, after = (
+        folder_bytes(partial(_report, sending, each), pruned) for each in (first, first + blocks)
+    )
     return (after - before) / (blocks * sending.readings_in_block)
 
 
-def _folder_bytes(sending: Sending, blocks: int, pruned: bool) -> int:
-    """Returns the size of a compacted data folder with so many blocks of readings."""
+def folder_bytes(fill: Callable[[Chain], None], pruned: bool) -> int:
+    """Returns the size of a compacted data folder whose blocks a function appends."""
     with tempfile.TemporaryDirectory() as directory:
         folder = Path(directory) / "data"
-        lifetime_us = RANGES["max_lifetime_us"][0]
-        chain = Chain.create(folder, kept_heights=_KEPT_HEIGHTS, lifetime_us=lifetime_us)
+        chain = Chain.create(folder, kept_heights=KEPT_HEIGHTS, lifetime_us=LIFETIME_US)
         try:
-            _report(chain, sending, blocks)
+            fill(chain)
             _take_snapshot(chain, pruned)
         finally:
             chain.close()
@@ -76,7 +80,7 @@ def _folder_bytes(sending: Sending, blocks: int, pruned: bool) -> int:
         return sum(file.stat().st_size for file in files if file.is_file())
 
 
-def _report(chain: Chain, sending: Sending, blocks: int) -> None:
+def _report(sending: Sending, blocks: int, chain: Chain) -> None:
     """Creates the sensors, and appends blocks in which they report in turn."""
     chance = random.Random(0)  # noqa: S311 - values and salts that compress no better than real ones
     names = [f"sensor-{number:03}" for number in range(SENSORS)]
@@ -85,8 +89,7 @@ def _report(chain: Chain, sending: Sending, blocks: int) -> None:
         for turn in count()
     )
     chain.configuration()
-    created = chain.sign(2, *map(op.create_twin, names))
-    chain.extend([(EntryKind.BLOCK, encode_body(TIME_US + 2 * BLOCK_US, [created]))])
+    commit(chain, [chain.sign(2, *map(op.create_twin, names))])
     for height in range(3, 3 + blocks):
         transactions = [
             chain.sign(
@@ -96,10 +99,15 @@ def _report(chain: Chain, sending: Sending, blocks: int) -> None:
             )
             for _ in range(sending.transactions_in_block)
         ]
-        body = encode_body(TIME_US + height * BLOCK_US, transactions)
-        (executed,) = chain.extend([(EntryKind.BLOCK, body)])
-        if not all(Receipt.decode(raw).committed for raw in executed.receipts):
-            raise RuntimeError(f"a reading in block {height} was rejected")
+        commit(chain, transactions)
+
+
+def commit(chain: Chain, transactions: list[bytes]) -> None:
+    """Appends a block, whose transactions must all take effect."""
+    body = encode_body(TIME_US + (chain.height + 1) * BLOCK_US, transactions)
+    (executed,) = chain.extend([(EntryKind.BLOCK, body)])
+    if not all(Receipt.decode(raw).committed for raw in executed.receipts):
+        raise RuntimeError(f"a transaction in block {chain.height} was rejected")
 
 
 def _take_snapshot(chain: Chain, pruned: bool) -> None:

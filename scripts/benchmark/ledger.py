@@ -48,10 +48,11 @@ async def consortium(folder: Path) -> AsyncIterator[Ledger]:
 
 async def create_twins(ledger: Ledger) -> None:
     """Creates the twins that the benchmark writes to."""
-    await ledger.submit(*(create_twin(_twin(number)) for number in range(KEYS)))
+    await ledger.submit(*(create_twin(twin_name(number)) for number in range(KEYS)))
 
 
-def _twin(number: int) -> str:
+def twin_name(number: int) -> str:
+    """Returns the id of one of those twins."""
     return f"bench-{number % KEYS:04}"
 
 
@@ -62,7 +63,7 @@ def _supply(
     rate = min(rate_max, in_flight / _ANSWER_SECONDS_MIN)
     return [
         ledger.sign(
-            update_twin(_twin(number), [set_property("value", os.urandom(VALUE_BYTES))]),
+            update_twin(twin_name(number), [set_property("value", os.urandom(VALUE_BYTES))]),
             lifetime_seconds=_LIFETIME_SECONDS,
         )
         for number in range(int(rate * seconds) + in_flight)

@@ -14,7 +14,7 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from . import etcd, ledger
+from . import etcd, ledger, telemetry
 from . import failover as failovers
 from .load import VALUE_BYTES, Measurement
 from .signatures import bound, seconds_per_check
@@ -38,10 +38,14 @@ class Report:
     Attributes:
         check_seconds: The time of one signature check.
         rows: The measurements of each write method, in the order of the plan.
+        recording: The rate of dense samples.
+        sample_bytes: The disk that one of them takes.
     """
 
     check_seconds: float
     rows: dict[str, list[Measurement]]
+    recording: telemetry.Rate
+    sample_bytes: float
 
     def share_of_bound(self, measurement: Measurement) -> float:
         """Returns the rate as a share of the bound set by signature checks."""
@@ -100,7 +104,9 @@ async def _measure(plan: Plan) -> Report:
                     await measure(client, number, plan.seconds, plan.warm_up, rate_max)
                     for number in plan.in_flight
                 ]
-    return Report(check_seconds, rows)
+            recording = await telemetry.measure_rate(client, Path(folder) / "ledger", plan.seconds)
+    sample_bytes = telemetry.bytes_per_sample(telemetry.DENSE, pruned=False)
+    return Report(check_seconds, rows, recording, sample_bytes)
 
 
 def _show_failovers(trials: int, *, as_json: bool) -> None:
@@ -143,6 +149,7 @@ def _show(report: Report) -> None:
         for position, measurement in enumerate(measurements):
             table.add_row(*_cells(report, name, position, measurement))
     console.print(table)
+    console.print(f"Telemetry: {report.recording}; {report.sample_bytes:.1f} bytes on disk.")
 
 
 def _cells(report: Report, name: str, position: int, measurement: Measurement) -> list[str]:
@@ -164,6 +171,7 @@ def _to_json(report: Report) -> dict[str, Any]:
         "etcd": etcd.version() if etcd.installed() else None,
         "signature_check_us": report.check_seconds * 1e6,
         "signature_bound": bound(report.check_seconds, ledger.NODES),
+        "telemetry": {**asdict(report.recording), "sample_bytes": report.sample_bytes},
         "rows": [
             {
                 "name": name,

@@ -2,6 +2,7 @@
 
 from twinledger.client import operations as operations
 from twinledger.client import proofs as proofs
+from twinledger.client.blocking.generated import SyncBatcher as SyncBatcher
 from twinledger.client.blocking.generated import SyncLedger as SyncLedger
 from twinledger.client.blocking.generated import SyncOperatedNode as SyncOperatedNode
 from twinledger.client.blocking.generated import connect_sync as connect_sync
@@ -45,6 +46,10 @@ from twinledger.client.records.twins import TracedTwin as TracedTwin
 from twinledger.client.records.twins import Twin as Twin
 from twinledger.client.records.twins import TwinSummary as TwinSummary
 from twinledger.client.records.twins import TwinUpdate as TwinUpdate
+from twinledger.client.samples import Samples as Samples
+from twinledger.client.sending.batcher import Batcher as Batcher
+from twinledger.client.sending.recording import RecordingError as RecordingError
+from twinledger.client.sending.recording import Unrecorded as Unrecorded
 from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
 from twinledger.client.sending.window import TransactionResult as TransactionResult

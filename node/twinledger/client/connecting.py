@@ -199,6 +199,8 @@ class _Connector:
                 detail = f"{node.address} serves {response.chain_id.hex()}"
                 raise LedgerError(Code.WRONG_CHAIN, detail)
             session.time.claim(*_time_of(response))
+            if self._light.trust is None:
+                session.limits = Consortium.decode(response.record).limits
             return response
 
         return await session.ask(attempt, deadline.remaining)
@@ -260,7 +262,8 @@ class _Connector:
                 _logger.warning("refused a node's head: %s", error.message)
 
     async def _update_trust(self, trust: TrustState) -> None:
-        """Trusts the nodes that a certified head commits to, and no others."""
+        """Adopts the limits and the nodes that a certified head commits to, and no other nodes."""
+        self._session.limits = trust.consortium.limits
         profile = self._session.profile
         if profile is None or profile.insecure:
             return

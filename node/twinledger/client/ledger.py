@@ -60,7 +60,7 @@ class Ledger:
         self._sender = sender = Sender(session)
         self._reads = reads
         self._past = Past(session, reads)
-        self.twins: Twins = Twins(sender, reads, self._past)
+        self.twins: Twins = Twins(session, sender, reads, self._past)
         self.models: Models = Models(sender, reads)
         self.identities: Identities = Identities(session, sender, reads)
         self.access: AccessControl = AccessControl(sender, reads)

@@ -9,6 +9,7 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Count, Microseconds, Time
+from twinledger.client.samples import Pairs, batch_message, cut_into_batches, samples_by_series
 from twinledger.client.wire import Value, microseconds, request, stated_microseconds, to_message
 from twinledger.consortium.governance.changes import (
     AdmitMember,
@@ -24,7 +25,14 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.v1 import access_pb2, governance_pb2, model_pb2, operation_pb2, value_pb2
+from twinledger.v1 import (
+    access_pb2,
+    governance_pb2,
+    model_pb2,
+    operation_pb2,
+    telemetry_pb2,
+    value_pb2,
+)
 
 Operation: TypeAlias = operation_pb2.Operation
 Change: TypeAlias = operation_pb2.PropertyChange
@@ -140,6 +148,29 @@ def update_twin(
         update_twin=operation_pb2.UpdateTwin(
             twin_id=twin_id,
             changes=[*_changes(set, desired, delete, increment), *changes],
+            expected_version=expected_version,
+            observed_at_us=_optional_us(observed_at),
+        )
+    )
+
+
+@checked
+def record(
+    twin_id: str,
+    samples: Mapping[str, Pairs],
+    *,
+    expected_version: int | None = None,
+    observed_at: Time | None = None,
+) -> Operation:
+    """Adds samples, by series, in one operation; `twins.record` takes more than one can hold."""
+    return Operation(
+        record=telemetry_pb2.Record(
+            twin_id=twin_id,
+            batches=[
+                batch_message(series, batch)
+                for series, of_series in samples_by_series(samples).items()
+                for batch in cut_into_batches(of_series)
+            ],
             expected_version=expected_version,
             observed_at_us=_optional_us(observed_at),
         )

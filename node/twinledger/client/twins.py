@@ -1,24 +1,30 @@
 """`ledger.twins`: changes and reads twins."""
 
-from collections.abc import AsyncGenerator, Iterable, Mapping
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from typing import Annotated
 
 from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Count, Seconds, Time
+from twinledger.arguments.forms import Between, Count, Seconds, Time
 from twinledger.client import operations
+from twinledger.client.connection.session import Session
 from twinledger.client.operations import Change
 from twinledger.client.reading.past import Moment, Past
+from twinledger.client.reading.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.reading.whole_twins import whole_twins
 from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
+from twinledger.client.samples import Pairs, Samples, samples_by_series
+from twinledger.client.sending.batcher import Batcher
+from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender
-from twinledger.client.wire import Value, microseconds
+from twinledger.client.wire import Value, microseconds, stated_microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
 from twinledger.twins.range_totals import Totals, check_range
-from twinledger.twins.totals import HOUR_US
+from twinledger.twins.totals import CALENDAR_END_US, HOUR_US
 from twinledger.v1 import twin_service_pb2
 
 _PAGE_SIZE = 500
@@ -34,13 +40,14 @@ _DIRECTIONS = {
 class Twins:
     """A ledger's twins, available as `ledger.twins`.
 
-    Every change is a transaction of one operation, and takes the arguments of that operation's
-    function in `operations`. It returns the receipt once the change is in a block, and raises
-    LedgerError otherwise: `Rejected` if it is in a block but had no effect, `OutcomeUnknown` if the
-    deadline passed first.
+    Every change but `record` is a transaction of one operation, and takes the arguments of that
+    operation's function in `operations`. It returns the receipt once the change is in a block, and
+    raises LedgerError otherwise: `Rejected` if it is in a block but had no effect, `OutcomeUnknown`
+    if the deadline passed first.
     """
 
-    def __init__(self, sender: Sender, reads: Reads, past: Past) -> None:
+    def __init__(self, session: Session, sender: Sender, reads: Reads, past: Past) -> None:
+        self._session = session
         self._sender = sender
         self._reads = reads
         self._past = past
@@ -134,6 +141,47 @@ class Twins:
             twin_id, successor=successor, expected_version=expected_version, observed_at=observed_at
         )
         return await self._sender.commit(operation, timeout_seconds)
+
+    async def record(
+        self,
+        twin_id: str,
+        samples: Mapping[str, Pairs],
+        *,
+        timeout_seconds: Seconds | None = None,
+    ) -> Sequence[TransactionReceipt]:
+        """Records any number of samples in their order, and returns each transaction's receipt.
+
+        Args:
+            twin_id: The twin.
+            samples: For each series, pairs of a time and a value, or `Samples(times, values)`.
+            timeout_seconds: How long to try each transaction.
+
+        Raises:
+            RecordingError: a transaction failed. It has the samples from there on.
+            LedgerError: a sample is not valid, and nothing was sent.
+        """
+        by_series = samples_by_series(samples)
+        recorder = Recorder(self._session, timeout_seconds)
+        recorder.check(twin_id, by_series)
+        recorder.enqueue({twin_id: by_series})
+        try:
+            return await recorder.send()
+        except LedgerError as error:
+            raise recorder.give_up(error) from error
+
+    def batcher(
+        self,
+        *,
+        max_samples: Annotated[int, Between(1, 10**9)] = 50_000,
+        max_age_seconds: Seconds = 10.0,
+        timeout_seconds: Seconds | None = None,
+    ) -> Batcher:
+        """Returns a context manager that collects samples and records them in the background.
+
+        It sends when it has `max_samples`, when the oldest has waited `max_age_seconds`, and at
+        each full hour. It tries each transaction for `timeout_seconds`, and then stops.
+        """
+        return Batcher(self._session, max_samples, max_age_seconds, timeout_seconds)
 
     async def get(
         self,
@@ -239,6 +287,23 @@ class Twins:
             page_size=_PAGE_SIZE,
         )
         return self._reads.history(request)
+
+    async def samples(
+        self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None
+    ) -> Samples:
+        """Returns the samples of a series from one time until before another, in recorded order.
+
+        Each hour is proven: its samples, their order, and that none is missing. How the samples of
+        different hours interleave is the node's word. All are held in memory.
+
+        Raises:
+            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; PRUNED if no node has their blocks any more.
+        """
+        from_us = 0 if start is None else stated_microseconds(start)
+        to_us = CALENDAR_END_US if end is None else stated_microseconds(end)
+        if to_us < from_us:
+            raise LedgerError(Code.BAD_REQUEST, "the range ends before it begins")
+        return await read_samples(self._session, self._reads, twin_id, series, from_us, to_us)
 
     async def totals(
         self,

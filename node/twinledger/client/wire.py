@@ -28,7 +28,7 @@ Value: TypeAlias = Annotated["_Plain | Sequence[Value] | Mapping[str, Value]", U
 """A value as writes accept it; `to_message` checks it."""
 _Plain: TypeAlias = bool | int | float | str | bytes | Timestamp | datetime | None
 
-_SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
+SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
 """The years from 2001 to 2286 in those units; as microseconds, the first months of 1970."""
 
 _READING: Final = Limits(max_value_depth=MAX_DEPTH)
@@ -54,7 +54,7 @@ def stated_microseconds(time: datetime | int) -> int:
     Raises:
         LedgerError: as `microseconds`; BAD_REQUEST for what looks like seconds or milliseconds.
     """
-    if type(time) is int and time in _SECONDS_OR_MILLISECONDS:
+    if type(time) is int and time in SECONDS_OR_MILLISECONDS:
         detail = (
             f"the time {time} would be in 1970: give a datetime with a zone, or microseconds"
             " instead of seconds or milliseconds"

@@ -7,7 +7,7 @@ A `FakeLedger` is what the nodes of one consortium agree on; a `FakeNode` serves
 
 import threading
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent import futures
 from dataclasses import dataclass, field
 from typing import Any, NoReturn, TypeAlias
@@ -88,7 +88,14 @@ class Silence:
     """No answer before the client gives up."""
 
 
-Step: TypeAlias = Refusal | Loss | Silence
+@dataclass(frozen=True)
+class Expiry:
+    """Submit answers that the transaction has expired, after `meanwhile` was called."""
+
+    meanwhile: Callable[[], object]
+
+
+Step: TypeAlias = Refusal | Loss | Silence | Expiry
 
 
 @dataclass
@@ -253,6 +260,12 @@ class FakeNode(
 
     def Submit(self, request: Any, context: Any) -> Any:
         self.received.append(request.transaction)
+        if self.steps and isinstance(expiry := self.steps[0], Expiry):
+            self.steps.popleft()
+            expiry.meanwhile()
+            body = transaction_pb2.SignedTransaction.FromString(request.transaction).body
+            gone = pb.TransactionStatus(transaction_id=transaction_id(body), stage=pb.STAGE_EXPIRED)
+            return pb.SubmitResponse(status=gone)
         self._meet(self.steps, request.transaction, context)
         if request.wait_for == pb.WAIT_FOR_NONE:
             receipt = self.ledger.commit(request.transaction)

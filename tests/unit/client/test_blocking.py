@@ -14,6 +14,7 @@ from scripts.blocking_generator import OUTPUT, ROOT, generate
 from tests.unit.client.conftest import Nodes
 from tests.unit.client.fake_node import FakeNode, Refusal
 from twinledger.client import (
+    Batcher,
     Code,
     Cursor,
     Identity,
@@ -21,6 +22,7 @@ from twinledger.client import (
     LedgerError,
     Operation,
     OutcomeUnknown,
+    SyncBatcher,
     SyncLedger,
     connect,
     connect_sync,
@@ -40,6 +42,7 @@ from twinledger.client.twins import Twins
 PAIRS = [
     (Ledger, SyncLedger),
     (Twins, SyncTwins),
+    (Batcher, SyncBatcher),
     (Identities, SyncIdentities),
     (AccessControl, SyncAccessControl),
     (OperatedNode, SyncOperatedNode),

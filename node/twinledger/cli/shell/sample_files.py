@@ -9,20 +9,20 @@ import json
 import math
 import re
 import sys
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
 from typing import Final
 
 from twinledger.cli.shell.arguments import parse_time, value_of
-from twinledger.client.wire import PropertyValue, stated_microseconds
+from twinledger.client.samples import Samples, sample_of
+from twinledger.client.wire import PropertyValue
 from twinledger.files.user_files import read_file
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import EPOCH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import shortened
-
-HEADER: Final = "time,value"
 
 _INT: Final = re.compile(r"[+-]?\d{1,19}", re.ASCII)
 _DOUBLE: Final = re.compile(r"(?ai)[+-]?((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)")
@@ -37,7 +37,7 @@ class SampleFile:
     Attributes:
         name: What errors call the file.
         times_us: The times, microseconds since 1970.
-        values: The values: all numbers, or none.
+        values: The values.
         lines: The number of each sample's line, from 1.
         zoneless: Whether any time had no zone, and was read as UTC.
     """
@@ -60,7 +60,7 @@ def parse_samples(name: str, raw: bytes) -> SampleFile:
     """Parses and checks a whole file. The first line may be a header.
 
     Raises:
-        LedgerError: BAD_REQUEST, BAD_VALUE, WRONG_TYPE or NOT_FINITE, naming the line.
+        LedgerError: BAD_REQUEST, or as `sample_of`; it names the line.
     """
     samples = SampleFile(name)
     try:
@@ -68,11 +68,12 @@ def parse_samples(name: str, raw: bytes) -> SampleFile:
     except UnicodeDecodeError as error:
         line = raw.count(b"\n", 0, error.start) + 1
         raise LedgerError(Code.BAD_REQUEST, f"{samples.name}, line {line}: not UTF-8") from None
+    first_word = ""
     try:
         for position, row in enumerate(filter(None, rows)):
             is_header = position == 0 and not any(map(str.isdigit, row[0]))
-            if not is_header:
-                _add(samples, row, rows.line_num)
+            if not is_header and _add(samples, row, rows.line_num):
+                first_word = first_word or f"line {rows.line_num}: {_quoted(row[1])}"
     except (csv.Error, LedgerError) as error:
         code, detail = (
             error.args[:2] if isinstance(error, LedgerError) else (Code.BAD_REQUEST, error)
@@ -80,10 +81,15 @@ def parse_samples(name: str, raw: bytes) -> SampleFile:
         raise LedgerError(code, f"{samples.name}, line {rows.line_num}: {detail}") from None
     if not samples.lines:
         raise LedgerError(Code.BAD_REQUEST, f"{samples.name} has no samples")
+    # A gap that a logger marks with N/A must not be recorded as a text.
+    if first_word and any(map(_is_number, samples.values)):
+        detail = f"{samples.name}, {first_word} is not a number, but other values are"
+        raise LedgerError(Code.BAD_VALUE, detail)
     return samples
 
 
-def _add(samples: SampleFile, row: list[str], line: int) -> None:
+def _add(samples: SampleFile, row: list[str], line: int) -> bool:
+    """Adds the sample of a row, and returns whether its value is a text without JSON's quotes."""
     try:
         time_text, value_text = map(str.strip, row)
     except ValueError:
@@ -94,16 +100,12 @@ def _add(samples: SampleFile, row: list[str], line: int) -> None:
     except ValueError:
         detail = f"{_quoted(time_text)} is not a time like 2027-03-01 08:00:00"
         raise LedgerError(Code.BAD_REQUEST, detail) from None
-    value = sample_value(value_text)
-    # A gap that a logger marks with N/A must not be recorded as a text.
-    if samples.values and _is_number(value) != _is_number(samples.values[0]):
-        kind = "a number" if _is_number(value) else "not a number"
-        detail = f"{_quoted(value_text)} is {kind}, unlike the value in line {samples.lines[0]}"
-        raise LedgerError(Code.WRONG_TYPE, detail)
-    samples.times_us.append(stated_microseconds(time_us))
+    time_us, value = sample_of(time_us, sample_value(value_text))
+    samples.times_us.append(time_us)
     samples.values.append(value)
     samples.lines.append(line)
     samples.zoneless |= zoneless
+    return value == value_text
 
 
 def sample_value(text: str) -> PropertyValue:
@@ -131,24 +133,24 @@ def _quoted(text: str) -> str:
     return ascii(shortened(text, 60, "..."))
 
 
-def sample_line(time_us: int, value: PropertyValue) -> str:
-    """Returns a sample as one line of ASCII."""
-    return f"{exact_time_text(time_us)},{_value_text(value)}"
+def sample_lines(samples: Samples) -> Iterator[str]:
+    """Yields a header and each sample as a line of ASCII."""
+    has_numbers = any(map(_is_number, samples.values))
+    yield "time,value"
+    for time_us, value in samples:
+        yield f"{exact_time_text(time_us)},{_value_text(value, has_numbers)}"
 
 
 def exact_time_text(time_us: int) -> str:
-    """Returns a time in UTC, to the microsecond; a bare number beyond the calendar's range."""
-    try:
-        return (EPOCH + timedelta(microseconds=time_us)).isoformat().replace("+00:00", "Z")
-    except OverflowError:
-        return str(time_us)
+    """Returns the time of a sample in UTC, to the microsecond."""
+    return (EPOCH + timedelta(microseconds=time_us)).isoformat().replace("+00:00", "Z")
 
 
-def _value_text(value: PropertyValue) -> str:
+def _value_text(value: PropertyValue, among_numbers: bool) -> str:
     if _is_number(value):
         return repr(value)
     is_word = isinstance(value, str) and _WORD.fullmatch(value) and not _DOUBLE.fullmatch(value)
-    if is_word and value not in ("true", "false", "null"):
+    if is_word and not among_numbers and value not in ("true", "false", "null"):
         return str(value)
     # As JSON, another member's text cannot pass for a number or for a spreadsheet's formula.
     text = json.dumps(json_form.value_to_json(value))

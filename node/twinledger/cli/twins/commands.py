@@ -5,6 +5,7 @@ import click
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.twins.proving import prove
 from twinledger.cli.twins.reading import diff, get, history, list_twins, trace, watch
+from twinledger.cli.twins.samples import print_samples, record
 from twinledger.cli.twins.totals import totals
 from twinledger.cli.twins.writing import create, relate, retire, set_properties, unrelate
 
@@ -36,6 +37,8 @@ for _command in (
     relate,
     unrelate,
     retire,
+    record,
+    print_samples,
     history,
     diff,
     trace,

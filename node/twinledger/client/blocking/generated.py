@@ -8,9 +8,10 @@ thread may call. Iterators block in `next`.
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Annotated, Self
 
 from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Count, FiniteSeconds, Seconds, Time
+from twinledger.arguments.forms import Between, Count, FiniteSeconds, Seconds, Time
 from twinledger.client.access import AccessControl
 from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.connecting import connect
@@ -30,6 +31,8 @@ from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
+from twinledger.client.samples import Pairs, Samples
+from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.pipeline import Source
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import TransactionResult
@@ -45,6 +48,42 @@ from twinledger.queries.trace import Direction
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals
+
+
+class SyncBatcher:
+    """`Batcher`, blocking."""
+
+    def __init__(self, wrapped: Batcher, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def __enter__(self) -> Self:
+        self._thread.run(self._async.__aenter__())
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self._thread.run(self._async.__aexit__(*exception))
+
+    def add(self, twin_id: str, series: str, value: Value, at: Time | None = None) -> None:
+        """Adds one sample, by default dated now; waits while the buffer is full.
+
+        See `Batcher.add`.
+        """
+        self._thread.run(self._async.add(twin_id, series, value, at))
+
+    def record(self, twin_id: str, samples: Mapping[str, Pairs]) -> None:
+        """Adds many samples, given as for `twins.record`, all or none. Otherwise it is as `add`.
+
+        See `Batcher.record`.
+        """
+        self._thread.run(self._async.record(twin_id, samples))
+
+    def flush(self) -> None:
+        """Returns once all samples added so far are in a block.
+
+        See `Batcher.flush`.
+        """
+        self._thread.run(self._async.flush())
 
 
 class SyncTwins:
@@ -185,6 +224,37 @@ class SyncTwins:
             )
         )
 
+    def record(
+        self, twin_id: str, samples: Mapping[str, Pairs], *, timeout_seconds: Seconds | None = None
+    ) -> Sequence[TransactionReceipt]:
+        """Records any number of samples in their order, and returns each transaction's receipt.
+
+        See `Twins.record`.
+        """
+        return self._thread.run(
+            self._async.record(twin_id, samples, timeout_seconds=timeout_seconds)
+        )
+
+    def batcher(
+        self,
+        *,
+        max_samples: Annotated[int, Between(1, 10**9)] = 50000,
+        max_age_seconds: Seconds = 10.0,
+        timeout_seconds: Seconds | None = None,
+    ) -> SyncBatcher:
+        """Returns a context manager that collects samples and records them in the background.
+
+        See `Twins.batcher`.
+        """
+        return SyncBatcher(
+            self._async.batcher(
+                max_samples=max_samples,
+                max_age_seconds=max_age_seconds,
+                timeout_seconds=timeout_seconds,
+            ),
+            self._thread,
+        )
+
     def get(
         self,
         twin_id: str,
@@ -266,6 +336,15 @@ class SyncTwins:
         See `Twins.history`.
         """
         return self._thread.iterate(self._async.history(twin_id, after_version=after_version))
+
+    def samples(
+        self, twin_id: str, series: str, start: Time | None = None, end: Time | None = None
+    ) -> Samples:
+        """Returns the samples of a series from one time until before another, in recorded order.
+
+        See `Twins.samples`.
+        """
+        return self._thread.run(self._async.samples(twin_id, series, start, end))
 
     def totals(
         self,

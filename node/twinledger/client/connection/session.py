@@ -14,6 +14,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.v1 import ledger_service_pb2
 
 Answer = TypeVar("Answer")
@@ -98,6 +99,7 @@ class Session:
         profile: The nodes it trusts; None if it was connected without a profile.
         seen: The minimum height of its reads.
         time: The ledger's time, by which transactions expire.
+        limits: Those at the newest certified head or, without one, as a node reports them.
     """
 
     nodes: Nodes
@@ -107,6 +109,7 @@ class Session:
     profile: Profile | None = None
     seen: SeenHeight = field(default_factory=SeenHeight)
     time: LedgerTime = field(default_factory=LedgerTime)
+    limits: Limits = DEFAULT_LIMITS
 
     def attempts(self, timeout_seconds: float | None) -> Attempts:
         """Returns the attempts for one request, limited by `timeout_seconds`."""

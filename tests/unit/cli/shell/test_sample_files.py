@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from twinledger.cli.shell.sample_files import HEADER, SampleFile, read_samples, sample_line
-from twinledger.client import Code, LedgerError, PropertyValue, Timestamp
+from twinledger.cli.shell.sample_files import SampleFile, read_samples, sample_lines
+from twinledger.client import Code, LedgerError, PropertyValue, Samples, Timestamp
 
 EIGHT_US = 1_803_888_000_000_000
 """2027-03-01T08:00Z."""
@@ -41,7 +41,9 @@ def test_times_may_have_a_zone_or_be_microseconds(tmp_path: Path) -> None:
         (b"2027-03-01,\xff", Code.BAD_REQUEST, "not UTF-8"),
         (b"2027-03-01,", Code.BAD_VALUE, "missing"),
         (b"2027-03-01,9223372036854775808", Code.BAD_VALUE, "64 bits"),
-        (b"2027-03-01,N/A", Code.WRONG_TYPE, "not a number, unlike the value in line 1"),
+        (b"2027-03-01,N/A", Code.BAD_VALUE, "'N/A' is not a number, but other values are"),
+        (b"1969-12-31,1", Code.BAD_SAMPLE_TIME, "1970"),
+        (b"2027-03-01,1e300", Code.SAMPLE_TOO_LARGE, "1e+300"),
         (b"2027-03-01,nan", Code.NOT_FINITE, "nan"),
         (b"2027-03-01,1e999", Code.NOT_FINITE, "1e999"),
     ],
@@ -62,15 +64,15 @@ def test_a_file_without_samples_is_refused(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "values",
     [
-        [0.1 + 0.2, -0.0, 1e300, 5e-324, 5.0],
+        [0.1 + 0.2, -0.0, 1e200, 5e-324, 5.0, 5, "off"],
         [-(2**63), 2**63 - 1, 0],
         ["on", "true", "nan", "13", "", " a", 'a,"b"\n', "=1+1", "\x1b[0m", "é", "Infinity"],
         [True, None, b"\0", Timestamp(1), [1, 2.0], {"a": {"$b": "c"}}],
     ],
 )
 def test_what_is_written_is_read_again(tmp_path: Path, values: list[PropertyValue]) -> None:
-    times = [EIGHT_US + 1, -(2**63), *range(len(values) - 2)]
-    lines = [HEADER, *map(sample_line, times, values)]
+    times = [EIGHT_US + 1, *range(len(values) - 1)]
+    lines = [*sample_lines(Samples(times, values))]
     assert all(line.isascii() and line.isprintable() and ",=" not in line for line in lines)
     samples = read(tmp_path, "\n".join(lines))
     assert (samples.times_us, repr(samples.values)) == (times, repr(values))

@@ -1,0 +1,217 @@
+"""`twinledger twin record` and `twin samples`: the samples of a series, to and from CSV."""
+
+import json
+import time
+from collections import Counter
+from collections.abc import Hashable, Sequence
+from pathlib import Path
+from typing import Final
+
+import click
+
+from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.failures import wants_json
+from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.output import print_json, print_warnings, spinner
+from twinledger.cli.shell.sample_files import (
+    SampleFile,
+    exact_time_text,
+    read_samples,
+    sample_lines,
+    sample_value,
+)
+from twinledger.client import (
+    Ledger,
+    PropertyValue,
+    RecordingError,
+    Samples,
+    TransactionReceipt,
+    operations,
+)
+from twinledger.client.samples import check_not_ahead
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import value_to_json
+from twinledger.proofs.wording.phrases import plural
+
+_RESUME: Final = "The same command, without --force, records what is missing."
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin record pump-7 temperature 73.9
+twinledger twin record pump-7 temperature --csv readings.csv
+""",
+    context_settings={"ignore_unknown_options": True},  # so that a VALUE may be -4.5
+)
+@click.argument("twin_id", metavar="ID")
+@click.argument("series")
+@click.argument("value", required=False)
+@click.option(
+    "--csv",
+    "file",
+    type=click.Path(dir_okay=False, allow_dash=True, path_type=Path),
+    help="A file with a time and a value on each line, or - for standard input.",
+)
+@click.option("--force", is_flag=True, help="Do not look for samples that are already recorded.")
+@json_option
+@connection_options
+def record(
+    twin_id: str,
+    series: str,
+    value: str | None,
+    file: Path | None,
+    force: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Adds samples to a series of a twin: one VALUE dated now, or all those of a file.
+
+    A line of the file looks like 2027-03-01 08:00:00,73.9 and the first may be a header. Times
+    without a zone are UTC. Nothing is sent unless every line is valid.
+
+    Samples that the series already has are skipped, so an import can be repeated or resumed.
+    """
+    if value is not None and value.startswith("-") and isinstance(sample_value(value), str):
+        raise click.NoSuchOption(value, possibilities=("--csv", "--force"))
+    if value is not None and file is None:
+        samples = Samples([time.time_ns() // 1000], [sample_value(value)])
+        operation = operations.record(twin_id, {series: samples})
+        receipt = connection.run(lambda ledger: ledger.submit(operation))
+        _print_recorded(f"{twin_id}'s {series}", samples, [receipt], 0, False, as_json)
+    elif value is None and file is not None:
+        content = read_samples(file)
+        try:
+            with spinner(f"Recording {content.name}"):
+                samples, receipts = connection.run(
+                    lambda ledger: _import(ledger, twin_id, series, content, force)
+                )
+        except KeyboardInterrupt:
+            if not wants_json(click.get_current_context()):
+                click.echo(f"Some samples may be recorded. {_RESUME}", err=True)
+            raise
+        skipped = len(content.lines) - len(samples)
+        subject = f"{twin_id}'s {series}"
+        _print_recorded(subject, samples, receipts, skipped, content.zoneless, as_json)
+    else:
+        raise click.UsageError("give either a VALUE, such as 73.9, or --csv FILE")
+
+
+async def _import(
+    ledger: Ledger, twin_id: str, series: str, file: SampleFile, force: bool
+) -> tuple[Samples, Sequence[TransactionReceipt]]:
+    """Records the samples of a file that the series lacks; returns them and the receipts."""
+    latest_us = max(file.times_us)
+    try:
+        check_not_ahead(series, latest_us, ledger.now_us)
+    except LedgerError as error:
+        line = file.lines[file.times_us.index(latest_us)]
+        raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
+    known = Samples() if force else await _recorded_before(ledger, twin_id, series, file)
+    indexes = _missing(file, known)
+    samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
+    try:
+        return samples, await ledger.twins.record(twin_id, {series: samples})
+    except RecordingError as error:
+        left = sum(len(each.samples) for each in (*error.uncertain, *error.unrecorded))
+        error.detail += f". It stopped at line {file.lines[indexes[-left]]} of {file.name}."
+        if error.uncertain:
+            error.detail += f" Wait until that transaction is in a block or has expired. {_RESUME}"
+        elif left < len(file.lines):
+            error.detail += f" The lines before it are recorded. {_RESUME}"
+        raise
+
+
+async def _recorded_before(ledger: Ledger, twin_id: str, series: str, file: SampleFile) -> Samples:
+    """Returns the samples that the series has in the file's span of time."""
+    await ledger.linearize()  # an interrupted import may have used another node
+    try:
+        return await ledger.twins.samples(
+            twin_id, series, min(file.times_us), max(file.times_us) + 1
+        )
+    except LedgerError as error:
+        if error.code is Code.PRUNED:
+            error.detail += ". Nothing was sent. With --force, every line counts as new"
+        elif error.code in (Code.ACCESS_DENIED, Code.TWIN_NOT_FOUND):
+            error.detail += ". Nothing was sent. Whoever may write but not read needs --force"
+        raise
+
+
+def _missing(file: SampleFile, known: Samples) -> list[int]:
+    """Returns the indexes of the samples to record. Each known sample stands for one line."""
+    counts = Counter(_identity(*sample) for sample in known)
+    indexes = []
+    for index, sample in enumerate(map(_identity, file.times_us, file.values)):
+        if counts.get(sample):
+            counts[sample] -= 1
+        else:
+            indexes.append(index)
+    return indexes
+
+
+def _identity(time_us: int, value: PropertyValue) -> Hashable:
+    """Returns what two equal samples share: 5 equals 5.0, but not true."""
+    is_number = type(value) in (int, float)
+    return time_us, value if is_number else json.dumps(value_to_json(value), sort_keys=True)
+
+
+def _print_recorded(
+    subject: str,
+    samples: Samples,
+    receipts: Sequence[TransactionReceipt],
+    skipped: int,
+    zoneless: bool,
+    as_json: bool,
+) -> None:
+    if as_json:
+        counts = {"recorded": len(samples), "skipped": skipped}
+        print_json({**counts, "assumed_utc": zoneless, "receipts": list(receipts)})
+        return
+    if samples:
+        first, last = (exact_time_text(end(samples.times_us)) for end in (min, max))
+        dates = first if first == last else f"{first} to {last}"
+        blocks = dict.fromkeys(str(each.height) for each in (receipts[0], receipts[-1]))
+        click.echo(f"Recorded {plural(len(samples), 'sample', 'samples')} of {subject}, {dates},")
+        click.echo(f"in {'block' if len(blocks) == 1 else 'blocks'} {' to '.join(blocks)}.")
+    if skipped:
+        click.echo(f"Skipped {plural(skipped, 'sample', 'samples')} that {subject} already has.")
+    if zoneless:
+        click.echo("Times without a zone were read as UTC.")
+
+
+@click.command(
+    "samples",
+    cls=ExampledCommand,
+    example="""
+twinledger twin samples pump-7 temperature --from now-1h
+twinledger twin samples pump-7 temperature --from 2027-03-01T08:00Z --to 2027-03-01T09:00Z
+""",
+)
+@click.argument("twin_id", metavar="ID")
+@click.argument("series")
+@click.option("--from", "start", callback=time_of, metavar="TIME", help="Only from this time on.")
+@click.option("--to", "end", callback=time_of, metavar="TIME", help="Only before this time.")
+@json_option
+@connection_options
+def print_samples(
+    twin_id: str,
+    series: str,
+    start: int | None,
+    end: int | None,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Prints the samples of a series as CSV, in the order in which they were recorded.
+
+    A TIME is like 2027-03-01T08:00Z or now-2h.
+    """
+    samples = connection.run(lambda ledger: ledger.twins.samples(twin_id, series, start, end))
+    if as_json:
+        print_json({"twin": twin_id, "series": series, **samples.to_json()})
+    else:
+        click.echo("\n".join(sample_lines(samples)))
+        if not samples:
+            within = "" if start is None and end is None else " in that range"
+            print_warnings([f"{twin_id} has no samples of {series}{within}."])

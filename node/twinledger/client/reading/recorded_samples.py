@@ -1,0 +1,190 @@
+"""Reads the samples of a series back from its twin's history, and checks them by their digests.
+
+Each hour's totals name the versions that added to it, and end a hash chain over its samples. So
+the history is read without proofs, which would disclose whole transactions, and only where needed.
+"""
+
+from collections.abc import AsyncIterator, Iterable, Mapping
+from itertools import compress
+from typing import Final
+
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.samples import Samples
+from twinledger.client.wire import PropertyValue, from_message
+from twinledger.ledger.domains import ZERO_HASH
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.range_totals import Totals
+from twinledger.twins.totals import HOUR_US, chain_samples, hour_text
+from twinledger.v1 import telemetry_pb2
+from twinledger.v1 import twin_service_pb2 as pb
+
+_PAGE_SIZE: Final = 500
+
+
+class _MismatchError(LedgerError):
+    """The pages of a history do not add up to the totals."""
+
+    def __init__(self, detail: str) -> None:
+        super().__init__(Code.ANSWER_UNPROVEN, detail)
+
+
+async def read_samples(
+    session: Session, reads: Reads, twin_id: str, series: str, from_us: int, to_us: int
+) -> Samples:
+    """Returns the samples from one time until before another, in the order of recording."""
+    # No sample is ahead of the ledger by as much as an hour.
+    end_us = min(to_us, session.time.now_us + HOUR_US)
+    numbers = range(max(from_us, 0) // HOUR_US, -(-end_us // HOUR_US))
+    if len(numbers) > _PAGE_SIZE:  # proving that decades are empty costs more than one read
+        for each in (await reads.twin(twin_id, None)).series:
+            if each.name == series:
+                first, last = each.earliest_us // HOUR_US, each.latest_us // HOUR_US
+                numbers = range(max(numbers.start, first), min(numbers.stop, last + 1))
+    hours = await _filled_hours(reads, twin_id, series, numbers) if numbers else {}
+    samples = await _samples_of_hours(session, twin_id, series, hours)
+    is_wanted = [from_us <= each < to_us for each in samples.times_us]
+    samples.times_us = [*compress(samples.times_us, is_wanted)]
+    samples.values = [*compress(samples.values, is_wanted)]
+    return samples
+
+
+async def _filled_hours(
+    reads: Reads, twin_id: str, series: str, numbers: range
+) -> dict[int, Totals]:
+    """Returns the totals of the hours that have samples, by their first microsecond.
+
+    Hours are numbered from 1970. A long range is halved, so that an empty decade costs one call.
+    """
+    request = pb.GetTotalsRequest(
+        twin_id=twin_id,
+        series=series,
+        from_us=numbers.start * HOUR_US,
+        to_us=numbers.stop * HOUR_US,
+        hourly=len(numbers) <= _PAGE_SIZE,
+    )
+    filled = {each.from_us: each for each in await reads.totals(request, None) if each.count}
+    if request.hourly or not filled:
+        return filled
+    middle = len(numbers) // 2
+    earlier = await _filled_hours(reads, twin_id, series, numbers[:middle])
+    return earlier | await _filled_hours(reads, twin_id, series, numbers[middle:])
+
+
+async def _samples_of_hours(
+    session: Session, twin_id: str, series: str, hours: Mapping[int, Totals]
+) -> Samples:
+    """Returns all samples of some hours; ANSWER_UNPROVEN if no node's match the totals."""
+    tries = len(session.nodes.addresses)
+    while True:
+        reading = _Reading(session, twin_id, series, hours)
+        try:
+            return await reading.run()
+        except _MismatchError:
+            # An hour may span pages of several nodes, so it is not known which of them lied.
+            for node in reading.sources:
+                session.nodes.demote(node)
+            tries -= 1
+            if tries <= 0:
+                raise
+
+
+class _Reading:
+    """One attempt to read the hours."""
+
+    def __init__(
+        self, session: Session, twin_id: str, series: str, hours: Mapping[int, Totals]
+    ) -> None:
+        self._session = session
+        self._twin_id = twin_id
+        self._series = series
+        self._hours = hours
+        self._missing = {hour_us: totals.count for hour_us, totals in hours.items()}
+        self._digests = dict.fromkeys(hours, ZERO_HASH)
+        self._samples = Samples()
+        self.sources = set[RemoteNode]()
+
+    async def run(self) -> Samples:
+        for versions in _merged(self._hours.values()):
+            async for update in self._updates(versions):
+                for batch in update.operation.record.batches:
+                    if batch.series == self._series and batch.times_us:
+                        self._add(update.version, batch)
+        for hour_us, totals in self._hours.items():
+            if self._digests[hour_us] != totals.digest:
+                raise self._mismatch(hour_us)
+        return self._samples
+
+    async def _updates(self, versions: range) -> AsyncIterator[pb.TwinUpdate]:
+        request = pb.GetHistoryRequest(twin_id=self._twin_id, after_version=versions.start - 1)
+
+        async def attempt(node: RemoteNode, seconds: float) -> list[pb.TwinUpdate]:
+            response = await node.twins.GetHistory(request, timeout=seconds)
+            if response.current_version < versions[-1]:
+                detail = f"{node.address} lacks version {versions[-1]} of {self._twin_id}"
+                raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
+            page = response.updates
+            due = range(request.after_version + 1, versions.stop)[: len(page)]
+            if not page or [each.version for each in page] != [*due]:
+                detail = f"update {request.after_version + 1} of {self._twin_id} is missing"
+                raise LedgerError(Code.ANSWER_UNPROVEN, detail)
+            self.sources.add(node)
+            return [*page]
+
+        while request.after_version < versions[-1]:
+            request.page_size = min(_PAGE_SIZE, versions[-1] - request.after_version)
+            try:
+                page = await self._session.read(attempt)
+            except LedgerError as error:
+                if error.code is not Code.PRUNED:
+                    raise
+                raise self._pruned(error, request.after_version + 1) from error
+            request.after_version = page[-1].version
+            for update in page:
+                yield update
+
+    def _add(self, version: int, batch: telemetry_pb2.Batch) -> None:
+        times_us = batch.times_us[:]
+        hour_us = times_us[0] - times_us[0] % HOUR_US
+        totals = self._hours.get(hour_us)
+        if totals is None or not totals.first_version <= version <= totals.last_version:
+            return
+        self._missing[hour_us] -= len(times_us)
+        if self._missing[hour_us] < 0:  # at once, so that a node cannot fill the memory
+            raise self._mismatch(hour_us)
+        try:
+            values: list[PropertyValue] = [
+                *batch.doubles,
+                *batch.ints,
+                *map(from_message, batch.values),
+            ]
+            self._digests[hour_us] = chain_samples(self._digests[hour_us], times_us, values)
+        except (LedgerError, ValueError, OverflowError) as error:  # no block holds such a batch
+            raise self._mismatch(hour_us) from error
+        self._samples.times_us += times_us
+        self._samples.values += values
+
+    def _mismatch(self, hour_us: int) -> LedgerError:
+        nodes = ", ".join(sorted(node.address for node in self.sources))
+        samples = f"the samples of {self._series} in the hour {hour_text(hour_us)}"
+        return _MismatchError(f"{samples}, from {nodes}, are not those that were recorded")
+
+    def _pruned(self, error: LedgerError, version: int) -> LedgerError:
+        hour_us = min(start for start, each in self._hours.items() if each.last_version >= version)
+        detail = (
+            f"the blocks with samples of {self._series} in the hour {hour_text(hour_us)} are gone;"
+            f" their totals remain, and later hours may still have samples ({error.detail})"
+        )
+        return LedgerError(Code.PRUNED, detail)
+
+
+def _merged(hours: Iterable[Totals]) -> list[range]:
+    """Returns the versions that may have added to the hours, as ascending, disjoint ranges."""
+    merged: list[range] = []
+    for first, last in sorted((each.first_version, each.last_version) for each in hours):
+        if merged and first <= merged[-1].stop:
+            merged[-1] = range(merged[-1].start, max(merged[-1].stop, last + 1))
+        else:
+            merged.append(range(first, last + 1))
+    return merged

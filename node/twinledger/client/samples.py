@@ -1,0 +1,240 @@
+"""The samples of one series: converts what callers have, checks it, and cuts it into batches.
+
+A column of plain numbers is checked as a whole, by built-in functions. Only other columns, and
+those with a fault, are examined sample by sample.
+"""
+
+import math
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime
+from itertools import compress, count, groupby, pairwise
+from operator import gt
+from typing import Annotated, Any, Final, TypeAlias
+
+from twinledger.arguments.checking import checked_fields
+from twinledger.arguments.forms import READ_LATER, Time
+from twinledger.client.wire import (
+    SECONDS_OR_MILLISECONDS,
+    PropertyValue,
+    Value,
+    from_message,
+    stated_microseconds,
+    to_message,
+)
+from twinledger.ledger.canonical import Timestamp, encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import value_to_json
+from twinledger.twins.operations.telemetry import (
+    SAMPLE_BYTES_MAX,
+    SAMPLE_LEAD_US_MAX,
+    SAMPLE_MAGNITUDE_MAX,
+)
+from twinledger.twins.totals import CALENDAR_END_US, HOUR_US
+from twinledger.v1 import telemetry_pb2
+
+Pairs: TypeAlias = Annotated[Iterable[tuple[Time, Value]], READ_LATER]
+"""The samples of a series: pairs of a time and a value, or `Samples`."""
+
+_INTS: Final = range(-(2**63), 2**63)
+_EXACT_AS_DOUBLE: Final = 2**53
+_NUMBERS: Final = frozenset({int, float})
+
+
+@checked_fields
+class Samples:
+    """Samples of one series, as two columns. Iterating yields pairs of microseconds and a value.
+
+    Attributes:
+        times_us: The time of each sample, microseconds since 1970.
+        values: The value of each sample.
+    """
+
+    __slots__ = ("times_us", "values")
+
+    def __init__(
+        self,
+        times: Annotated[Iterable[Time], READ_LATER] = (),
+        values: Annotated[Iterable[Value], READ_LATER] = (),
+    ) -> None:
+        """Copies and checks two columns: lists, or arrays of NumPy or pandas.
+
+        A time is a datetime with a zone, microseconds since 1970, or NumPy's datetime64 in UTC.
+
+        Raises:
+            LedgerError: the columns differ in length, or as `sample_of`, with the sample's index.
+        """
+        self.times_us: list[int] = _time_column(times)
+        self.values: list[PropertyValue] = _column(values)
+        if len(self.times_us) != len(self.values):
+            detail = f"{len(self.times_us):,} times, but {len(self.values):,} values"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        times_are_plain, values_are_plain = _plain_times(self.times_us), _plain_values(self.values)
+        for index in range(0 if times_are_plain and values_are_plain else len(self)):
+            try:
+                self.times_us[index], self.values[index] = sample_of(
+                    self.times_us[index], self.values[index]
+                )
+            except LedgerError as error:
+                raise LedgerError(error.code, f"sample {index:,}: {error.detail}") from None
+
+    def __len__(self) -> int:
+        return len(self.times_us)
+
+    def __iter__(self) -> Iterator[tuple[int, PropertyValue]]:
+        return zip(self.times_us, self.values, strict=True)
+
+    def __getitem__(self, part: slice) -> "Samples":
+        samples = Samples()
+        samples.times_us, samples.values = self.times_us[part], self.values[part]
+        return samples
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Samples) and [*self] == [*other]
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def __repr__(self) -> str:
+        return f"<Samples: {len(self):,}>"
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, the two columns."""
+        return {"times_us": self.times_us, "values": [value_to_json(each) for each in self.values]}
+
+
+def _column(items: Any) -> list[Any]:
+    return list(items.tolist() if hasattr(items, "tolist") else items)
+
+
+def _time_column(times: Any) -> list[Any]:
+    if getattr(getattr(times, "dtype", None), "kind", "") != "M":
+        return _column(times)
+    if hasattr(times, "values"):  # of pandas, which has zones; NumPy has none
+        if getattr(times.dtype, "tz", None) is None:
+            raise LedgerError(Code.BAD_VALUE, "the times have no zone; give them one: tz_localize")
+        times = times.values
+    return _column(times.astype("datetime64[us]").astype("int64"))
+
+
+def _plain_times(times: list[Any]) -> bool:
+    """Returns whether a column surely holds valid microseconds."""
+    if set(map(type, times)) != {int}:
+        return False
+    return bool(min(times) >= SECONDS_OR_MILLISECONDS.stop and max(times) < CALENDAR_END_US)
+
+
+def _plain_values(values: list[Any]) -> bool:
+    """Returns whether a column surely holds valid numbers."""
+    types = set(map(type, values))
+    if types == {int}:
+        return min(values) in _INTS and max(values) in _INTS
+    return types == {float} and sum(map(abs, values)) <= SAMPLE_MAGNITUDE_MAX  # false with a NaN
+
+
+def sample_of(time: Any, value: Any) -> tuple[int, PropertyValue]:
+    """Converts and checks one sample, as far as that needs no ledger.
+
+    Raises:
+        LedgerError: BAD_REQUEST, BAD_SAMPLE_TIME, BAD_VALUE, NOT_FINITE, SAMPLE_TOO_LARGE or
+            VALUE_TOO_DEEP.
+    """
+    return _time_us(time), _value(value)
+
+
+def _time_us(time: Any) -> int:
+    if hasattr(time, "dtype") and not time.shape:  # a scalar of NumPy
+        (time,) = _time_column(time.reshape(1))
+    if isinstance(time, Timestamp):
+        time = time.us
+    if type(time) is not int and not isinstance(time, datetime):
+        detail = f"a time is a datetime or an int of microseconds, not {type(time).__name__}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    time_us = stated_microseconds(time)
+    if not 0 <= time_us < CALENDAR_END_US:
+        raise LedgerError(Code.BAD_SAMPLE_TIME, "it is not within the years 1970 to 9999")
+    return time_us
+
+
+def _value(value: Any) -> PropertyValue:
+    if hasattr(value, "dtype") and value.dtype.kind in "biuf":
+        value = value.tolist()
+    if type(value) is not float or not math.isfinite(value):
+        value = from_message(to_message(value))  # checked, and no longer the caller's object
+    if isinstance(value, float):
+        if abs(value) > SAMPLE_MAGNITUDE_MAX:
+            raise LedgerError(Code.SAMPLE_TOO_LARGE, repr(value))
+    elif (size := len(encode(value))) > SAMPLE_BYTES_MAX:
+        raise LedgerError(Code.SAMPLE_TOO_LARGE, f"{size:,} bytes")
+    checked: PropertyValue = value
+    return checked
+
+
+def check_not_ahead(series: str, time_us: int, now_us: int) -> None:
+    """Raises BAD_SAMPLE_TIME for a time that the ledger would reject, if its own is `now_us`."""
+    if time_us > now_us + SAMPLE_LEAD_US_MAX:
+        detail = f"a sample of {series} is {(time_us - now_us) // 10**6:,} seconds in the future"
+        raise LedgerError(Code.BAD_SAMPLE_TIME, detail)
+
+
+def samples_by_series(samples: Mapping[str, Pairs]) -> dict[str, Samples]:
+    """Converts the argument `samples` of the calls that record; an error names the series."""
+    converted = {}
+    for series, pairs in samples.items():
+        try:
+            converted[series] = pairs if isinstance(pairs, Samples) else _from_pairs(pairs)
+        except LedgerError as error:
+            raise LedgerError(error.code, f"samples[{series!r}]: {error.detail}") from None
+    return converted
+
+
+def _from_pairs(pairs: Iterable[Any]) -> Samples:
+    rows = list(pairs)
+    try:
+        times, values = [time for time, _ in rows], [value for _, value in rows]
+    except (TypeError, ValueError):
+        detail = "expected pairs of a time and a value, or Samples(times, values)"
+        raise LedgerError(Code.BAD_REQUEST, detail) from None
+    return Samples(times, values)
+
+
+def cut_into_batches(samples: Samples) -> Iterator[Samples]:
+    """Cuts at each full hour, where time steps back, and where values need another column."""
+    times_us = samples.times_us
+    steps_back = compress(count(1), map(gt, times_us, times_us[1:]))
+    for first, stop in pairwise([0, *steps_back, len(times_us)]):
+        start = first
+        while start < stop:
+            end = bisect_left(times_us, (times_us[start] // HOUR_US + 1) * HOUR_US, start, stop)
+            yield from _cut_by_column(samples[start:end])
+            start = end
+
+
+def _cut_by_column(samples: Samples) -> Iterator[Samples]:
+    if _column_name(samples.values):
+        yield samples
+        return
+    start = 0
+    for _, run in groupby(samples.values, lambda value: _column_name([value])):
+        end = start + len([*run])
+        yield samples[start:end]
+        start = end
+
+
+def _column_name(values: list[Any]) -> str | None:
+    """Returns the column of a batch that holds all these values exactly, if there is one."""
+    types = set(map(type, values))
+    if types == _NUMBERS:
+        ints = [each for each in values if type(each) is int]
+        return "doubles" if max(map(abs, ints)) <= _EXACT_AS_DOUBLE else None
+    if types.isdisjoint(_NUMBERS):
+        return "values"
+    return None if len(types) > 1 else "ints" if int in types else "doubles"
+
+
+def batch_message(series: str, samples: Samples) -> telemetry_pb2.Batch:
+    """Returns the message of a batch from `cut_into_batches`, or of a part of one."""
+    name = str(_column_name(samples.values))
+    column: dict[str, Any] = {
+        name: map(to_message, samples.values) if name == "values" else samples.values
+    }
+    return telemetry_pb2.Batch(series=series, times_us=samples.times_us, **column)

@@ -1,0 +1,201 @@
+"""Samples go into a real node and come back exactly, also past a liar and for a limited reader."""
+
+import random
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import CliRunner, Result
+
+from tests.integration.lying_node import LyingNode, honest, nothing, trusting
+from tests.integration.single_node import SingleNode
+from tests.integration.test_lying_node import METHODS
+from tests.unit.client.fake_node import Refusal
+from twinledger.cli.commands import root
+from twinledger.client import (
+    Code,
+    Identity,
+    LedgerError,
+    Permission,
+    Role,
+    Samples,
+    connect_sync,
+    operations,
+)
+from twinledger.twins.totals import HOUR_US
+
+EIGHT_US = 1_700_035_200_000_000
+FLOW = Samples([EIGHT_US + n * HOUR_US // 2 for n in (0, 1, 2, 3, 1, 2)], [1.5, 2, 3, 4, 5, 6.25])
+"""Two hours, to which the clock returns."""
+
+
+@dataclass(frozen=True)
+class World:
+    liar: LyingNode
+    other: LyingNode
+    admin: Identity
+    folder: Path
+
+    def connected(self, *nodes: LyingNode, identity: Identity | None = None, **more: Any) -> Any:
+        profile = trusting(*(nodes or [self.liar]))
+        return connect_sync(
+            profile=profile, identity=identity or self.admin, discover=False, **more
+        )
+
+    def run(self, *arguments: str, text: str | None = None) -> Result:
+        options = ["--profile", str(self.folder / "profile.toml")]
+        return CliRunner().invoke(
+            root, ["twin", *arguments, *options], input=text, catch_exceptions=False
+        )
+
+
+@pytest.fixture(scope="module")
+def shared_world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
+    folder = tmp_path_factory.mktemp("recording")
+    with (
+        SingleNode(folder) as node,
+        LyingNode(node, METHODS) as liar,
+        LyingNode(node, METHODS) as other,
+    ):
+        world = World(liar, other, Identity(node.admin.identity, node.key), folder)
+        world.admin.save(folder / "key")
+        replace(trusting(other), key=folder / "key").save(folder / "profile.toml")
+        with world.connected() as ledger:
+            ledger.submit(*map(operations.create_twin, ("pump-7", "pump-8", "machine")))
+            for part in (FLOW[:3], FLOW[3:]):
+                with ledger.twins.batcher() as batcher:
+                    batcher.record("pump-7", {"flow": part, "secret": part})
+                    batcher.record("pump-8", {"flow": part})
+                ledger.twins.update("pump-7", set={"on": True})
+        yield world
+
+
+@pytest.fixture
+def world(shared_world: World) -> Iterator[World]:
+    yield shared_world
+    shared_world.liar.lie, shared_world.liar.refuse = honest, nothing
+
+
+@pytest.mark.parametrize("verify", [True, False])
+def test_a_range_has_its_samples_in_the_order_of_recording(world: World, verify: bool) -> None:
+    with world.connected(verify=verify) as ledger:
+        assert ledger.twins.samples("pump-7", "flow") == FLOW
+        some = ledger.twins.samples("pump-7", "flow", FLOW.times_us[1], FLOW.times_us[3])
+        assert some.values == [2, 3, 5, 6.25]
+        assert not ledger.twins.samples("pump-7", "level")
+        with pytest.raises(LedgerError, match="TWIN_NOT_FOUND"):
+            ledger.twins.samples("pump-9", "flow")
+
+
+def test_samples_that_lie_months_apart_are_all_read(world: World) -> None:
+    samples = Samples([EIGHT_US, EIGHT_US - 4_000 * HOUR_US], ["on", "off"])
+    with world.connected(verify=False) as ledger:
+        ledger.twins.record("machine", {"state": samples})
+        assert ledger.twins.samples("machine", "state") == samples
+
+
+def test_an_identity_that_may_read_one_series_gets_it_verified(world: World) -> None:
+    reader = Identity.generate("utility/reader")
+    subject = f"identity:{reader.name}"
+    with world.connected() as ledger:
+        ledger.identities.admit(reader.name, reader.public_key, Role.DEVICE)
+        ledger.access.revoke("pump-7", subject, [Permission.READ])
+        ledger.access.grant("pump-7", subject, [Permission.READ], path="telemetry/flow")
+    with world.connected(identity=reader) as ledger:
+        assert ledger.twins.samples("pump-7", "flow") == FLOW
+        with pytest.raises(LedgerError, match="ACCESS_DENIED"):
+            ledger.twins.samples("pump-7", "secret")
+
+
+def swap(batch: Any) -> None:
+    batch.times_us.reverse()
+    batch.doubles.reverse()
+
+
+def repeat(batch: Any) -> None:
+    batch.times_us.append(batch.times_us[-1])
+    batch.doubles.append(batch.doubles[-1])
+
+
+@pytest.mark.parametrize(
+    "alter",
+    [
+        swap,
+        repeat,
+        lambda batch: batch.doubles.__setitem__(0, 1.75),
+        lambda batch: batch.doubles.pop(),
+        lambda batch: batch.Clear(),
+    ],
+)
+def test_altered_samples_are_refused_and_another_node_is_asked(
+    world: World, alter: Callable[[Any], object]
+) -> None:
+    def lie(method: str, answer: Any) -> Any:
+        if method == "TwinService.GetHistory":
+            alter(answer.updates[0].operation.record.batches[0])
+        return answer
+
+    world.liar.lie = lie
+    span = (EIGHT_US, EIGHT_US + 2 * HOUR_US)
+    with world.connected() as ledger, pytest.raises(LedgerError, match="hour 2023-11-15T08") as bad:
+        ledger.twins.samples("pump-7", "flow", *span)
+    assert bad.value.code is Code.ANSWER_UNPROVEN
+    with world.connected(world.liar, world.other) as ledger:
+        assert ledger.twins.samples("pump-7", "flow", *span) == FLOW
+
+
+def test_pruned_samples_are_named_by_their_hour(world: World) -> None:
+    world.liar.refuse = lambda method, _: Refusal("PRUNED") if "GetHistory" in method else None
+    with world.connected() as ledger, pytest.raises(LedgerError, match=r"T09:00Z are gone") as gone:
+        ledger.twins.samples("pump-7", "flow", EIGHT_US + HOUR_US, EIGHT_US + 2 * HOUR_US)
+    assert gone.value.code is Code.PRUNED
+
+
+def readings(count: int) -> list[str]:
+    """Returns the lines of a machine's log: five minutes apart, and once an hour back."""
+    chance, start = random.Random(1), datetime(2013, 12, 2, 21, 15)  # noqa: DTZ001 - as in the log
+    minutes = [5 * n - (60 if n > count // 2 else 0) for n in range(count)]
+    return [f"{start + timedelta(minutes=each)},{chance.uniform(2, 108)}" for each in minutes]
+
+
+@pytest.mark.parametrize("count", [60, pytest.param(22_695, marks=pytest.mark.full)])
+def test_an_interrupted_import_is_resumed_and_comes_back_exactly(world: World, count: int) -> None:
+    lines, record = readings(count), ("record", "machine", f"log-{count}", "--csv", "-")
+    lines[7] = lines[6]  # a sample that the machine reported twice
+    assert "read as UTC" in world.run(*record, text="\n".join(lines[:7])).stdout
+    resumed = world.run(*record, text="\n".join(["timestamp,value", *lines])).stdout
+    assert f"Recorded {count - 7} samples" in resumed
+    assert "Skipped 7 samples" in resumed
+    printed = world.run("samples", "machine", f"log-{count}").stdout
+    assert printed.replace("T", " ").replace("Z", "").splitlines()[1:] == lines
+    assert world.run(*record, text=printed).stdout.startswith(f"Skipped {count} samples")
+
+
+def test_one_value_is_dated_now_and_fills_one_line_of_the_history(world: World) -> None:
+    assert world.run("record", "pump-8", "level", "-4.5").exit_code == 0
+    assert world.run("samples", "pump-8", "level", "--from", "now-1h").stdout.endswith("Z,-4.5\n")
+    assert "1 sample of pump-8's level" in world.run("history", "pump-8").stdout.splitlines()[-1]
+    assert "Did you mean '--csv'" in world.run("record", "pump-8", "level", "--cvs").stderr
+
+
+def test_a_failed_import_names_its_line(world: World) -> None:
+    record = ("record", "pump-9", "flow", "--csv", "-", "--force")
+    assert "line 2: a sample" in world.run(*record, text="2013-01-01,1\n2999-01-01,2").stderr
+    assert "stopped at line 2 of standard input" in world.run(*record, text="t,v\n5,1").stderr
+
+
+@pytest.mark.full
+def test_histories_and_watches_of_the_largest_records_fit_their_messages(world: World) -> None:
+    count = 70_000  # 70 MB, more than an answer may have
+    large = Samples([EIGHT_US] * count, [random.Random(0).randbytes(1_000)] * count)
+    with world.connected() as ledger:
+        created = ledger.twins.create("camera")
+        receipts = ledger.twins.record("camera", {"image": large})
+        assert ledger.twins.samples("camera", "image") == large
+        assert sum(1 for _ in ledger.twins.history("camera")) == 1 + len(receipts)
+        for update in ledger.watch("camera", after=created.cursor):
+            if update.version > len(receipts):
+                break
