@@ -1,7 +1,7 @@
 """Simulations and migrations on a real node, through the SDK and the command line."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,9 +11,11 @@ from click.testing import CliRunner, Result
 
 from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
+from tests.unit.twins.models.build import model, prop, relationship
 from twinledger.cli.commands import root
 from twinledger.client import (
     Code,
+    DoesNotFit,
     Effect,
     Identity,
     LedgerError,
@@ -22,15 +24,29 @@ from twinledger.client import (
     Profile,
     Rejected,
     Role,
+    Simulation,
     SyncLedger,
+    TransactionReceipt,
     Value,
     connect_sync,
 )
 from twinledger.client import operations as op
+from twinledger.client.migrating import Migration
 from twinledger.ledger.limits import Limits
 
 OPERATOR = "utility/operator"
 LIMITS = Limits(max_operations=2000, max_relationships=3)
+FAN, DUCT = "dtmi:utility:Fan;2", "dtmi:utility:Duct;1"
+MODELS = (
+    model(DUCT),
+    model(
+        FAN,
+        prop("speed", "double"),
+        prop("serial", "string"),
+        prop("note", "string"),
+        relationship("feeds", DUCT, most=1),
+    ),
+)
 
 
 @dataclass(frozen=True)
@@ -56,6 +72,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
         (folder / "profile.toml").write_text('key = "admin.key"\n' + profile.to_toml())
         admin = clients.enter_context(connect_sync(profile=profile, identity=identities[0]))
         admin.identities.admit(OPERATOR, identities[1].public_key, Role.OPERATOR)
+        admin.submit(*map(op.register_model, MODELS), op.create_twin("duct", model=DUCT))
         operator = clients.enter_context(connect_sync(profile=profile, identity=identities[1]))
         yield World(admin, operator, folder / "profile.toml")
 
@@ -196,3 +213,88 @@ def test_a_dry_run_prints_the_differences_and_says_that_they_are_not_proven(worl
     assert world.run("tx", "submit", "-", "--dry-run", text=f"{line}\n{line}").exit_code == 2
     assert world.run("twin", "set", "fan", "--delete", "a", "--dry-run").exit_code == 1
     assert world.admin.twins.get("fan").version == 1
+
+
+def test_a_simulated_model_is_not_registered(world: World) -> None:
+    draft = "dtmi:utility:Draft;1"
+    for schema, value in (("double", 1.5), ("string", "a")):
+        operations = (
+            op.register_model(model(draft, prop("x", schema))),
+            op.create_twin("draft", model=draft, set={"x": value}),
+        )
+        assert world.operator.simulate(*operations).twins["draft"].reported == {"x": value}
+    assert world.operator.submit(*operations).committed
+
+
+def misfitting(ledger: SyncLedger, twin_id: str) -> None:
+    ledger.submit(
+        op.create_twin(twin_id, set={"speed": 5, "serial": 17, "sped": 1}, desired={"speed": 2}),
+        op.relate(twin_id, "feeds", twin_id),
+    )
+
+
+@pytest.mark.parametrize("dry_run", [True, False])
+def test_a_refused_migration_lists_all_that_does_not_fit(world: World, dry_run: bool) -> None:
+    twin_id = f"fan-{dry_run}"
+    misfitting(world.admin, twin_id)
+    with pytest.raises(DoesNotFit) as raised:
+        world.admin.twins.migrate(twin_id, FAN, set={"note": 1}, dry_run=dry_run)
+    rules = {each.key: each.rule for each in raised.value.misfits}
+    assert rules.pop(f"relationship/feeds/{twin_id}").startswith("feeds needs a twin whose model")
+    assert rules == {
+        "desired/speed": "speed is not writable, so it cannot have a desired value",
+        "reported/note": "note must be a text, not this integer",
+        "reported/serial": "serial must be a text, not this integer",
+        "reported/sped": "sped is not defined (did you mean speed?)",
+    }
+
+
+def test_the_command_migrates_in_one_transaction_and_the_past_stays_readable(world: World) -> None:
+    misfitting(world.admin, "fan-1")
+    before = world.admin.twins.get("fan-1")
+    listed = world.run("twin", "migrate", "fan-1", FAN, "--dry-run")
+    assert (listed.exit_code, listed.stderr.count("\n    ")) == (1, 4)
+    command = ("twin", "migrate", "fan-1", FAN, "serial=17", "--delete", "sped")
+    command += ("--delete-desired", "speed", "--unrelate", "feeds/fan-1")
+    assert "5.0" in world.run(*command, "--dry-run").stdout
+    assert "TWIN_MIGRATED fan-1, version 4" in world.run(*command).stdout
+    after = world.admin.twins.get("fan-1")
+    assert (after.model, repr(after.reported)) == (FAN, "{'serial': '17', 'speed': 5.0}")
+    earlier = world.admin.twins.get("fan-1", at=before.height)
+    assert repr(earlier.properties) == repr(before.properties)
+    rebuilt = world.admin.twins.get("fan-1", device_time=True)
+    assert (rebuilt.model, repr(rebuilt.properties)) == (FAN, repr(after.properties))
+    assert "moved the twin fan-1 to" in world.run("twin", "history", "fan-1").stdout.replace(
+        "move ", "moved "
+    )
+
+
+@pytest.mark.parametrize(
+    ("written", "submissions"),
+    [({"speed": 2}, 1), ({"note": "new"}, 2), ({"serial": "long" * 1000}, 2)],
+    ids=["a new value", "a new property", "a much larger value"],
+)
+def test_a_migration_copes_with_a_write_between_its_read_and_its_block(
+    world: World, monkeypatch: pytest.MonkeyPatch, written: dict[str, Value], submissions: int
+) -> None:
+    twin_id, submit, sent = f"busy-{next(iter(written))}", Migration._submit, list[object]()
+    world.admin.twins.create(twin_id, set={"speed": 1, "serial": "A"})
+
+    async def overtaken(self: Migration, transaction: Sequence[Operation]) -> TransactionReceipt:
+        sent.append(transaction)
+        await self.sender.commit(op.update_twin(twin_id, set=written), None)
+        return await submit(self, transaction)
+
+    monkeypatch.setattr(Migration, "_submit", overtaken)
+    assert not isinstance(world.admin.twins.migrate(twin_id, FAN), Simulation)
+    assert len(sent) == submissions
+    assert world.admin.twins.get(twin_id).reported.items() >= written.items()
+
+
+def test_a_history_does_not_name_hidden_properties_that_a_migration_listed(world: World) -> None:
+    world.admin.twins.create("shy", set={"speed": 1, "serial": "A"})
+    world.admin.submit(hide("shy", "reported/serial"))
+    world.admin.twins.migrate("shy", FAN, set={"speed": 2})
+    *_, migration = world.operator.twins.history("shy")
+    assert migration.withheld
+    assert "serial" not in str(migration.operation)

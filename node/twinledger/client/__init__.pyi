@@ -10,6 +10,8 @@ from twinledger.client.connecting import connect as connect
 from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.ledger import Ledger as Ledger
+from twinledger.client.migrating import DoesNotFit as DoesNotFit
+from twinledger.client.migrating import Misfit as Misfit
 from twinledger.client.models import AddedModels as AddedModels
 from twinledger.client.models import InvalidDocuments as InvalidDocuments
 from twinledger.client.operated_node import Leadership as Leadership

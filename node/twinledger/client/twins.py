@@ -7,6 +7,7 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Between, Count, Seconds, Time
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
+from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
 from twinledger.client.reading.past import Moment, Past
 from twinledger.client.reading.recorded_samples import read_samples
@@ -14,12 +15,14 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.reading.whole_twins import whole_twins
 from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds, stated_microseconds
+from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
@@ -182,6 +185,43 @@ class Twins:
         each full hour. It tries each transaction for `timeout_seconds`, and then stops.
         """
         return Batcher(self._session, max_samples, max_age_seconds, timeout_seconds)
+
+    async def migrate(
+        self,
+        twin_id: str,
+        model: str,
+        changes: Iterable[Change] = (),
+        *,
+        set: Mapping[str, Value] | None = None,  # noqa: A002 - named like the change
+        delete: Iterable[str] = (),
+        desired: Mapping[str, Value] | None = None,
+        unrelate: Iterable[str] = (),
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt | Simulation:
+        """Moves a twin to another model, in one transaction with the changes that make it fit.
+
+        The changes are those of `update`; `unrelate` removes relationships, each NAME/TARGET.
+        Devices may keep writing meanwhile. With `dry_run` it changes nothing, and returns what
+        `Ledger.simulate` would, which is not proven. `timeout_seconds` applies to each call.
+
+        Raises:
+            DoesNotFit: with every property and relationship that the new model does not allow.
+            LedgerError: as `Ledger.submit`; MODEL_UNRELATED if it would become something else.
+        """
+        update = operations.update_twin(twin_id, changes, set=set, delete=delete, desired=desired)
+        migration = Migration(
+            sender=self._sender,
+            reads=self._reads,
+            twin_id=twin_id,
+            model=model,
+            changes=update.update_twin.changes,
+            unrelate=[each.partition("/")[::2] for each in unrelate],
+            authors=authors,
+            timeout_seconds=timeout_seconds,
+        )
+        return await migration.run(dry_run=dry_run)
 
     async def get(
         self,

@@ -25,6 +25,7 @@ from tests.unit.ledger.wire import (
     delete_rule,
     delete_sign_off,
     increment,
+    migrate,
     put_rule,
     put_sign_off,
     relate,
@@ -486,6 +487,9 @@ class Hostile:
                 lambda: unrelate(twin_id, "feeds", other),
                 lambda: register_model(model(model_id, prop(path, "double"))),
                 lambda: create(twin_id, set_(path, number), model=model_id),
+                lambda: migrate(
+                    twin_id, model_id, set_(path, number), properties=[f"reported/{path}"]
+                ),
                 lambda: retire(twin_id, other),
                 lambda: transfer(twin_id, self._member()),
             )

@@ -359,6 +359,7 @@ WORK: Final = {
     "relate": 170,
     "unrelate": 170,
     "retire_twin": 120,
+    "migrate_twin": 2500,
     "put_access_rule": 320,
     "delete_access_rule": 320,
     "put_sign_off": 320,
@@ -412,7 +413,10 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
         work += WORK[kind] + 10 * n
         if kind == "register_model":
             work += 600 * (len(m.model.extends) + sum(bool(c.component) for c in m.model.contents))
-        for change in m.changes if kind in ("create_twin", "update_twin") else ():
+        if kind == "migrate_twin":
+            work += 300 * n + sum(50 + 5 * key.count("/") for key in m.properties)
+            work += 60 * len(m.relationships) + m.value_bytes
+        for change in getattr(m, "changes", ()):
             work += 15 + n * (4 * len(change.path.split("/")) + 8)
         if (kind == "admit_identity" and m.role == 1) or (
             kind == "rotate_key" and m.HasField("endorsement")
@@ -456,6 +460,16 @@ def are_changes(changes: Sequence[Any], limits: dict[str, int]) -> bool:
         )
         for change in changes
     )
+
+
+def is_migration(m: Any, limits: dict[str, int]) -> bool:
+    forms = (
+        f"(reported|desired)(/{SEGMENT}){{1,16}}",
+        f"{dict(TEXTS)['name']}/{dict(TEXTS)['twin_id']}",
+    )
+    for keys, form in zip((m.properties, m.relationships), forms, strict=True):
+        need(list(keys) == sorted(set(keys)) and all(matches(form, key) for key in keys))
+    return are_changes(m.changes, limits) and not any(c.HasField("increment") for c in m.changes)
 
 
 NUMBERS: Final = ("int_value", "double_value")
@@ -565,6 +579,7 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
     ),
     "update_twin": lambda m, limits: m.changes and are_changes(m.changes, limits),
     "register_model": lambda m, _: own_lines(m.model),
+    "migrate_twin": is_migration,
     "retire_twin": lambda m, _: m.successor_id != m.twin_id,
     "put_access_rule": lambda m, limits: (
         is_policy_path(m.rule.path, limits["max_path_depth"])
@@ -1042,7 +1057,7 @@ def both_roots(
 
 # "Policy"
 
-WRITE, RELATE, TRANSFER, ADMINISTER, COMMAND = 2, 4, 8, 16, 32
+READ, WRITE, RELATE, TRANSFER, ADMINISTER, COMMAND = 1, 2, 4, 8, 16, 32
 DEFAULT_RULES: Final = {"admin": 63, "operator": 47, "device": 3}
 
 
@@ -1391,13 +1406,49 @@ class Transaction:
         most = max(len(outgoing), makers.count(self.authors[0].member))
         need(most <= self.limits["max_relationships"])
         if table := table_of(self.state, record["model"]):
-            words = table.get(m.name.replace(".", "/"), [])
-            need(words[1:2] == ["relationship"])
-            count = sum(key.split("/")[2] == m.name for key in outgoing)
-            need(words[2] == "0" or count <= int(words[2]))
-            lineage = "<" + words[3].split(";")[0]
-            need(words[3] == "-" or lineage in table_of(self.state, target["model"]))
+            self.need_allowed(table, m.source_id, m.name, m.target_id)
         return self.update(m.source_id, record, "RELATED")
+
+    def below(self, prefix: str) -> list[str]:
+        """The rests of the keys that begin with a prefix."""
+        return sorted(key.removeprefix(prefix) for key in self.state if key.startswith(prefix))
+
+    def need_allowed(self, table: Table, source_id: str, name: str, target_id: str) -> None:
+        """Refuses unless a model allows a relationship that is in the state."""
+        words = table.get(name.replace(".", "/"), [])
+        need(words[1:2] == ["relationship"])
+        count = len(self.below(f"relationship/{source_id}/{name}/"))
+        need(words[2] == "0" or count <= int(words[2]))
+        target = table_of(self.state, get(self.state, f"twin/{target_id}")["model"])
+        need(words[3] == "-" or "<" + words[3].split(";")[0] in target)
+
+    def migrate_twin(self, m: Any) -> Event:
+        record, first = self.twin(m, m.twin_id), self.authors[0]
+        self.need_right(ADMINISTER, m.twin_id, record, "")
+        for change in m.changes:
+            self.need_right(WRITE, m.twin_id, record, f"{section_of(change)}/{change.path}")
+        rules, sign_offs = self.policy(m.twin_id)
+        for path in ("", *[key.split(" ")[0] for key in rules]):
+            need(first.role in (1, 4) or self.may(first, READ, m.twin_id, record, path))
+        for words in sign_offs.values():
+            if int(words[0]) != TRANSFER:
+                self.need_signers(words)
+        table = table_of(self.state, m.model)
+        need(table)
+        need(all(key in table for key in table_of(self.state, record["model"]) if key[0] == "<"))
+        record["model"] = m.model
+        self.change(m, record)
+        event = self.update(m.twin_id, record, "TWIN_MIGRATED")
+        need(self.below(f"property/{m.twin_id}/") == list(m.properties))
+        need(self.below(f"relationship/{m.twin_id}/") == list(m.relationships))
+        stored = {name: get(self.state, f"property/{m.twin_id}/{name}") for name in m.properties}
+        need(sum(len(encode(each["value"])) for each in stored.values()) <= m.value_bytes)
+        for name, each in stored.items():
+            value = fitted(table, property_type(table, *name.split("/", 1)), each["value"])
+            self.put(f"property/{m.twin_id}/{name}", each | {"value": value})
+        for name in m.relationships:
+            self.need_allowed(table, m.twin_id, *name.split("/"))
+        return event
 
     def unrelate(self, m: Any) -> Event:
         record = self.twin(m, m.source_id, retired=True)
@@ -1434,23 +1485,22 @@ class Transaction:
     def lasts(self, expiry: str) -> bool:
         return expiry == "never" or int(expiry) > self.time_us
 
-    def need_right(self, permission: int, twin_id: str, record: Map, at: str) -> None:
-        """Refuses unless some author may do this there, and the sign-offs are there."""
-        (rules, sign_offs), owner = self.policy(twin_id), record["owner"]
+    def may(self, author: Author, permission: int, twin_id: str, record: Map, at: str) -> bool:
+        (rules, _), owner = self.policy(twin_id), record["owner"]
         lines = [(key.split(" "), int(words[0])) for key, words in rules.items()]
         lines += [(["", f"member:{owner}:{r}", "GRANT"], p) for r, p in DEFAULT_RULES.items()]
+        decisive = [
+            (len(path.split("/")) if path else 0, effect == "REVOKE")
+            for (path, subject, effect), permissions in lines
+            if permissions & permission and subject in author.subjects and holds_at(path, at)
+        ]
+        administers = permission == ADMINISTER and author[1:] == (owner, 1)
+        return administers or not max(decisive, default=(0, True))[1]
 
-        def may(author: Author) -> bool:
-            decisive = [
-                (len(path.split("/")) if path else 0, effect == "REVOKE")
-                for (path, subject, effect), permissions in lines
-                if permissions & permission and subject in author.subjects and holds_at(path, at)
-            ]
-            administers = permission == ADMINISTER and author[1:] == (owner, 1)
-            return administers or not max(decisive, default=(0, True))[1]
-
-        need(any(map(may, self.authors)))
-        for path, words in sign_offs.items():
+    def need_right(self, permission: int, twin_id: str, record: Map, at: str) -> None:
+        """Refuses unless some author may do this there, and the sign-offs are there."""
+        need(any(self.may(author, permission, twin_id, record, at) for author in self.authors))
+        for path, words in self.policy(twin_id)[1].items():
             if int(words[0]) & permission and holds_at(path, at):
                 self.need_signers(words)
 

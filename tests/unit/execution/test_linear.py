@@ -13,6 +13,7 @@ from tests.unit.ledger.wire import (
     create,
     delete,
     increment,
+    migrate,
     put_rule,
     put_sign_off,
     relate,
@@ -22,6 +23,8 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
+from tests.unit.twins.models.build import array, map_of, model, prop, relationship
+from twinledger.client.operations import register_model
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
 from twinledger.ledger.roles import Role
@@ -57,6 +60,24 @@ def creating(size: int) -> Iterator[Operation]:
         yield retire(f"t{number}")
 
 
+def migrating(size: int) -> Iterator[Operation]:
+    """One twin, all of whose ints become doubles and all of whose relationships are checked."""
+    paths, targets = (sorted(f"{top}{n}" for n in range(size)) for top in ("a/", "t"))
+    wide = "dtmi:utility:Wide;1"
+    yield register_model(model(wide, prop("a", map_of("double")), relationship("feeds", wide)))
+    yield create("wide", *[set_(path, 1) for path in paths])
+    for target in targets:
+        yield create(target, model=wide)
+        yield relate("wide", "feeds", target)
+    yield migrate(
+        "wide",
+        wide,
+        properties=[f"reported/{path}" for path in paths],
+        relationships=[f"feeds/{target}" for target in targets],
+        value_bytes=9 * size,
+    )
+
+
 def ruling(size: int) -> Iterator[Operation]:
     """Rules of a policy that is full after the first of them."""
     for number in range(size):
@@ -76,6 +97,7 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "new properties": setting,
     "relationships": relating,
     "twins": creating,
+    "migrations": migrating,
     "policies": ruling,
     "identities": admitting,
 }
@@ -99,6 +121,22 @@ def test_refusing_a_large_value_costs_no_more_than_refusing_a_small_one():
 
     def count(path: str) -> int:
         payload = chain.payload(chain.sign(update("pump", increment(path, 1))))
+        return steps(lambda: chain.execute(payload))
+
+    assert count("large") == count("small")
+
+
+def test_a_migration_does_not_decode_more_than_it_declared():
+    chain, lists = Chain(), "dtmi:utility:Lists;1"
+    chain.submit(
+        register_model(model(lists, prop("a", array("double")))),
+        create("small", set_("a", [1, 1])),
+        create("large", set_("a", [1] * 10_000)),
+    )
+
+    def count(twin_id: str) -> int:
+        understated = migrate(twin_id, lists, properties=["reported/a"], value_bytes=9)
+        payload = chain.payload(chain.sign(understated))
         return steps(lambda: chain.execute(payload))
 
     assert count("large") == count("small")

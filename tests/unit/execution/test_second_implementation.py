@@ -38,12 +38,15 @@ from tests.unit.execution.hostile import (
 from tests.unit.execution.second_implementation import Ledger, configuration_of
 from tests.unit.execution.twin_traffic import (
     LIMITS,
+    VERSIONS,
+    MigrationTraffic,
     ModelTraffic,
     TwinTraffic,
     lower_limits,
     populated,
 )
 from tests.unit.ledger.wire import create
+from twinledger.client.operations import register_model
 from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.governance.proposals import count as proposal_count
@@ -139,6 +142,15 @@ def run_models(chain: Chain, seed: int) -> Counter[str]:
     return counted
 
 
+def run_migrations(chain: Chain, seed: int) -> Counter[str]:
+    """Small blocks, since a migration must list the twin as the block finds it."""
+    traffic, counted = MigrationTraffic(seed), Counter[str]()
+    assert chain.submit(*map(register_model, VERSIONS)).committed
+    for _ in range(25):
+        counted += append(chain, traffic.block(chain, 3))
+    return counted
+
+
 def run_everything(chain: Chain, seed: int) -> Counter[str]:
     """Blocks of all operations and entries of all kinds, with a week between some of them."""
     hostile, some, counted = Hostile(seed), random.Random(seed), Counter[str]()
@@ -221,6 +233,7 @@ def test_numbers_that_a_genesis_file_leaves_out_have_their_defaults():
         pytest.param(lambda: populated(Both(LIMITS)), run_twins, id="twins"),
         pytest.param(lambda: populated(Both(NARROW)), run_twins, id="twins in small blocks"),
         pytest.param(lambda: populated(Both()), run_models, id="models"),
+        pytest.param(lambda: populated(Both(LIMITS)), run_migrations, id="migrations"),
         pytest.param(partial(founded, Both), run_everything, id="everything"),
         pytest.param(partial(founded, Both), run_decisions, id="decisions"),
         pytest.param(partial(founded, Both), run_a_busy_day, id="a busy day"),

@@ -11,11 +11,12 @@ from tests.unit.ledger.wire import admit, create
 from tests.unit.twins.models import build
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.values import to_wire
 from twinledger.twins.models import model_of
 from twinledger.twins.models.table import lines_of
-from twinledger.twins.reading import twins
+from twinledger.twins.reading import properties, relationships, twins
 from twinledger.v1 import governance_pb2, model_pb2
 from twinledger.v1.operation_pb2 import Operation
 
@@ -85,6 +86,8 @@ def lower_limits(chain: Chain) -> None:
 class TwinTraffic(Hostile):
     """Makes blocks for a populated chain from one seed."""
 
+    kinds: tuple[str, ...] = KINDS
+
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         self._sent: list[bytes] = []
@@ -97,7 +100,7 @@ class TwinTraffic(Hostile):
         return chain.payload(*made, *again, time_us=chain.now_us + later)
 
     def transaction(self, chain: Chain) -> bytes:
-        kinds = [self._one_of(KINDS) for _ in range(self._one_of((1, 1, 1, 2, 3)))]
+        kinds = [self._one_of(self.kinds) for _ in range(self._one_of((1, 1, 1, 2, 3)))]
         operations = [Operation(**{kind: getattr(self, kind)(chain)}) for kind in kinds]
         people = [who for who in identities(chain.state) if not who.revoked or self._is_odd()]
         authors = self._random.sample(people, self._one_of((1, 1, 2)))
@@ -342,3 +345,52 @@ class ModelTraffic(TwinTraffic):
             {"extends": [model.id]},
         )
         model.MergeFrom(model_pb2.Model(**self._one_of(additions)))
+
+
+VERSIONS: Final = (
+    build.model("dtmi:utility:Base;1"),
+    *[
+        build.model(
+            f"dtmi:utility:T;{version}",
+            build.prop("a", build.map_of(number), writable=True),
+            *[build.prop(name, number, writable=version < 3) for name in "def"],
+            build.relationship("feeds", most=version),
+            build.relationship("in", "dtmi:utility:T;1"),
+            extends=["dtmi:utility:Base;1"] * (version == 3),
+        )
+        for version, number in ((1, "long"), (2, "double"), (3, "double"))
+    ],
+)
+"""The models that `MigrationTraffic` needs."""
+
+
+class MigrationTraffic(TwinTraffic):
+    """Makes transactions that move twins between models, among those that change their policies."""
+
+    kinds = (*KINDS, *["migrate_twin"] * 20, *["put_sign_off"] * 2)
+
+    def migrate_twin(self, chain: Chain) -> Fields:
+        fields = self._of_twin(chain)
+        twin_id, changes, kept = TwinId(fields["twin_id"]), list[Fields](), set[str]()
+        for each in properties(chain.state, twin_id):
+            if self._random.random() < (0.1 if type(each.value) in (int, float) else 0.8):
+                section = 1 + (each.section == "desired")
+                changes.append({"path": each.path, "section": section, "delete": True})
+            else:
+                kept.add(f"{each.section}/{each.path}")
+        if self._random.random() < 0.4:
+            changes.append({"path": "d", self._mostly("set", ("increment",)): to_wire(3)})
+            kept.add("reported/d")
+        links = [f"{each.name}/{each.target_id}" for each in relationships(chain.state, twin_id)]
+        return fields | {
+            "model": self._mostly(self._one_of(VERSIONS[1:]).id, ("m", "dtmi:utility:T;9")),
+            "changes": changes,
+            "properties": self._mostly(sorted(kept), ([], ["reported/f"], ["d"], sorted(kept) * 2)),
+            "relationships": self._mostly(links, ([], ["in/t0"], ["in"], links * 2)),
+            "value_bytes": self._mostly(9 * len(kept), (0, 1_000, 2**32 - 1)),
+        }
+
+    def _change(self, how: str) -> Fields:
+        """Mostly small ints, which fit every version."""
+        usual = {"path": self._one_of(("a/b", "d", "e", "f")), "set": to_wire(7)}
+        return usual if self._random.random() < 0.6 else super()._change(how)

@@ -7,7 +7,7 @@ from twinledger.cli.twins.proving import prove
 from twinledger.cli.twins.reading import diff, get, history, list_twins, trace, watch
 from twinledger.cli.twins.samples import print_samples, record
 from twinledger.cli.twins.totals import totals
-from twinledger.cli.twins.writing import create, relate, retire, set_properties, unrelate
+from twinledger.cli.twins.writing import create, migrate, relate, retire, set_properties, unrelate
 
 
 @click.group(
@@ -39,6 +39,7 @@ for _command in (
     retire,
     record,
     print_samples,
+    migrate,
     history,
     diff,
     trace,

@@ -8,7 +8,12 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.arguments import amounts, assignments, time_of
-from twinledger.cli.shell.connection import Connection, authors_of, connection_options
+from twinledger.cli.shell.connection import (
+    Connection,
+    also_sign_option,
+    authors_of,
+    connection_options,
+)
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
@@ -25,7 +30,7 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.ledger.names import member_of
+from twinledger.ledger.names import Section, member_of
 
 _TWIN = click.argument("twin_id", metavar="ID")
 _VALUES = click.argument("values", nargs=-1, metavar="[PATH=VALUE]...")
@@ -247,3 +252,48 @@ def unrelate(source: str, name: str, target: str, expected_version: int | None) 
 def retire(twin_id: str, successor: str, expected_version: int | None) -> Operation:
     """Retires a twin: it stays readable for ever, but its properties can no longer change."""
     return operations.retire_twin(twin_id, successor=successor, expected_version=expected_version)
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin migrate pump-7 'dtmi:maker:Pump;2' --dry-run
+twinledger twin migrate pump-7 'dtmi:maker:Pump;2' serial=A17 --delete note --unrelate feeds/tank-1
+""",
+)
+@_TWIN
+@click.argument("model")
+@_VALUES
+@_DESIRED
+@click.option("--delete", multiple=True, metavar="PATH", help="Delete a reported property.")
+@click.option("--delete-desired", multiple=True, metavar="PATH", help="Delete a desired property.")
+@click.option("--unrelate", multiple=True, metavar="NAME/TARGET", help="Remove a relationship.")
+@also_sign_option
+@dry_run_option
+@json_option
+@connection_options
+def migrate(
+    *, also: tuple[Path, ...], dry_run: bool, as_json: bool, connection: Connection, **typed: Any
+) -> None:
+    """Moves a twin to another version of its MODEL, or gives it its first one.
+
+    The changes that make it fit are a part of the same transaction. If anything still does not fit,
+    nothing changes, and all of that is listed. Begin with --dry-run.
+    """
+    authors = authors_of(connection, also)
+
+    async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+        meant = await as_meant(ledger, typed)
+        return await ledger.twins.migrate(
+            typed["twin_id"],
+            typed["model"],
+            [operations.delete_property(path, Section.DESIRED) for path in typed["delete_desired"]],
+            set=assignments(meant["values"]),
+            delete=typed["delete"],
+            desired=assignments(meant["desired"]),
+            unrelate=typed["unrelate"],
+            authors=authors,
+            dry_run=dry_run,
+        )
+
+    print_result(connection.run(send), [], as_json=as_json)

@@ -255,6 +255,39 @@ class SyncTwins:
             self._thread,
         )
 
+    def migrate(
+        self,
+        twin_id: str,
+        model: str,
+        changes: Iterable[Change] = (),
+        *,
+        set: Mapping[str, Value] | None = None,
+        delete: Iterable[str] = (),
+        desired: Mapping[str, Value] | None = None,
+        unrelate: Iterable[str] = (),
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt | Simulation:
+        """Moves a twin to another model, in one transaction with the changes that make it fit.
+
+        See `Twins.migrate`.
+        """
+        return self._thread.run(
+            self._async.migrate(
+                twin_id,
+                model,
+                changes,
+                set=set,
+                delete=delete,
+                desired=desired,
+                unrelate=unrelate,
+                authors=authors,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
     def get(
         self,
         twin_id: str,

@@ -43,12 +43,17 @@ def model_key(model_id: str) -> bytes:
     return MODELS + model_id.encode()
 
 
+def compiled_key(model_id: str) -> bytes:
+    """Returns the state key of a compiled model."""
+    return COMPILED_MODELS + model_id.encode()
+
+
 def store_model(
     state: StateDraft, definition: Definition, compiled: CompiledModel, origin: Origin
 ) -> None:
     """Writes both records of a model."""
     state.put(model_key(definition.id), _FORM.join(definition.encoded, origin.encode()))
-    state.put(COMPILED_MODELS + definition.id.encode(), encode(str(compiled.table)))
+    state.put(compiled_key(definition.id), encode(str(compiled.table)))
 
 
 def decode_compiled(model_id: str, raw: bytes) -> CompiledModel:
@@ -61,7 +66,7 @@ def decode_compiled(model_id: str, raw: bytes) -> CompiledModel:
 
 def find_model(state: StateView, model_id: str) -> CompiledModel | None:
     """Returns a registered model, or None."""
-    raw = state.get(COMPILED_MODELS + model_id.encode())
+    raw = state.get(compiled_key(model_id))
     return None if raw is None else decode_compiled(model_id, raw)
 
 

@@ -114,10 +114,11 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
     twin = replace(twin, model=model.id)
     try:
         count = change_properties(guard._replace(twin=twin), operation, state, context)
-        if count != len(operation.properties):
-            raise _outdated(twin, f"has {count:,} properties, not {len(operation.properties):,}")
-        _conform_properties(state, twin, model, operation)
-        if not context.replayed:
+        present = _conform_properties(state, twin, model, operation)
+        if not context.replayed:  # a reader may lack updates that were withheld from it
+            if not count == present == len(operation.properties):
+                listed = f"{len(operation.properties):,} are listed, of which it has {present:,}"
+                raise _outdated(twin, f"has {count:,} properties; {listed}")
             _check_relationships(state, twin, model, operation)
     except LedgerError as error:
         if error.code is not Code.MODEL_VIOLATION:
@@ -154,14 +155,18 @@ def _new_model(state: StateDraft, twin: TwinRecord, model_id: str) -> CompiledMo
 
 def _conform_properties(
     state: StateDraft, twin: TwinRecord, model: CompiledModel, operation: MigrateTwin
-) -> None:
-    """Checks every value. An int that becomes a double keeps its origin and its salt."""
-    bytes_left = operation.value_bytes
+) -> int:
+    """Checks the listed values, and returns how many of them the twin has.
+
+    An int that becomes a double keeps its origin and its salt.
+    """
+    bytes_left, present = operation.value_bytes, 0
     for section, path in operation.properties:
         key = state_keys.property_key(twin.twin_id, section, path)
         raw = state.get(key)
         if raw is None:
-            raise _outdated(twin, f"has no {section}/{path}")
+            continue
+        present += 1
         stored = last_of_leaf(PROPERTY_FORM, raw)
         bytes_left -= len(stored)
         if bytes_left < 0:
@@ -169,6 +174,7 @@ def _conform_properties(
         fitted = encode(model.property_type(section, path).conform(decode_leaf(stored)))
         if fitted != stored:
             state.put(key, raw[: -len(stored)] + fitted)
+    return present
 
 
 def _check_relationships(

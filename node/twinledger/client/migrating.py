@@ -1,0 +1,162 @@
+"""Migrates a twin: lists what it holds, tries again if that changes, and explains a misfit.
+
+Only the ledger decides. Its refusal has room for one part that does not fit, so the others are
+found here, with the same checks.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.client import operations
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.operations import Change, Operation
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
+from twinledger.client.records.twins import ChangedProperty, Twin
+from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.wire import PropertyValue
+from twinledger.credentials.identity import Identity
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import Section
+from twinledger.ledger.untrusted import printable
+from twinledger.twins.access_rules import RELATIONSHIPS
+from twinledger.twins.models import CompiledModel
+from twinledger.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
+from twinledger.twins.records import Action
+from twinledger.v1 import operation_pb2
+
+_ATTEMPTS: Final = 5
+_SPARE_BYTES: Final = 1_024
+"""With an eighth of their size, the room for values to grow until the migration is in a block."""
+
+
+@dataclass(frozen=True, slots=True)
+class Misfit:
+    """A part of a twin that a model does not allow.
+
+    Attributes:
+        key: The part, such as `reported/flow` or `relationship/feeds/tank-1`.
+        rule: What the model demands.
+    """
+
+    key: str
+    rule: str
+
+
+class DoesNotFit(Rejected):
+    """A migration had no effect, or would have none, because parts of the twin do not fit.
+
+    Attributes:
+        misfits: All of those parts, each with the first rule that it breaks.
+    """
+
+    def __init__(self, misfits: Sequence[Misfit], receipt: TransactionReceipt) -> None:
+        lines = "".join(f"\n    {printable(f'{each.key}: {each.rule}')}" for each in misfits)
+        super().__init__(Code.TWIN_DOES_NOT_FIT, lines, receipt)
+        self.misfits: tuple[Misfit, ...] = tuple(misfits)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Migration:
+    """One call of `twins.migrate`."""
+
+    sender: Sender
+    reads: Reads
+    twin_id: str
+    model: str
+    changes: Sequence[Change]
+    unrelate: Sequence[tuple[str, str]]
+    authors: Sequence[Identity]
+    timeout_seconds: float | None
+
+    async def run(self, *, dry_run: bool) -> TransactionReceipt | Simulation:
+        """Submits or simulates the migration, again while the twin's lists change under it."""
+        attempts_left = _ATTEMPTS
+        while True:
+            attempts_left -= 1
+            transaction = self._operations(await self._twin(self.twin_id))
+            try:
+                return await (self._simulate if dry_run else self._submit)(transaction)
+            except Rejected as rejected:
+                if rejected.code is Code.TWIN_DOES_NOT_FIT and (misfits := await self._misfits()):
+                    raise DoesNotFit(misfits, rejected.receipt) from rejected
+                if rejected.code is not Code.MIGRATION_OUTDATED or not attempts_left:
+                    raise
+
+    async def _simulate(self, transaction: Sequence[Operation]) -> Simulation:
+        own = self.sender.signer().identity
+        others = [each.name for each in self.authors if each.name != own]
+        return await self.sender.simulate(transaction, self.timeout_seconds, others)
+
+    async def _submit(self, transaction: Sequence[Operation]) -> TransactionReceipt:
+        signed = self.sender.sign(transaction, self.authors)
+        return receipt_of(await self.sender.submit(signed, timeout_seconds=self.timeout_seconds))
+
+    async def _twin(self, twin_id: str) -> Twin:
+        return await self.reads.twin(twin_id, self.timeout_seconds)
+
+    def _operations(self, twin: Twin) -> list[Operation]:
+        values = self._values_after(twin)
+        size = sum(len(encode(value)) for value in values.values())
+        message = operation_pb2.MigrateTwin(
+            twin_id=self.twin_id,
+            model=self.model,
+            changes=self.changes,
+            properties=sorted(f"{section}/{path}" for section, path in values),
+            relationships=sorted(map("/".join, self._relationships_after(twin))),
+            value_bytes=size + size // 8 + _SPARE_BYTES,
+        )
+        removals = [operations.unrelate(self.twin_id, *each) for each in self.unrelate]
+        return [*removals, Operation(migrate_twin=message)]
+
+    def _values_after(self, twin: Twin) -> dict[tuple[Section, str], PropertyValue]:
+        values: dict[tuple[Section, str], PropertyValue]
+        values = {(each.section, each.path): each.value for each in twin.properties}
+        for change in map(ChangedProperty.from_message, self.changes):
+            if change.action is Action.DELETE:
+                values.pop((change.section, change.path), None)
+            else:
+                values[change.section, change.path] = change.value
+        return values
+
+    def _relationships_after(self, twin: Twin) -> list[tuple[str, str]]:
+        held = [(each.name, each.target_id) for each in twin.relationships]
+        return [each for each in held if each not in self.unrelate]
+
+    async def _misfits(self) -> list[Misfit]:
+        """Returns all parts of the twin, as it is now, that would not fit after the changes."""
+        twin, model = await self._twin(self.twin_id), await self._model_after(self.twin_id)
+        if model is None:
+            return []
+        refusals: dict[str, LedgerError] = {}
+        for (section, path), value in self._values_after(twin).items():
+            try:
+                model.property_type(section, path).conform(value)
+            except LedgerError as error:
+                refusals[f"{section}/{path}"] = error
+        relationships = self._relationships_after(twin)
+        counts = Counter(name for name, _ in relationships)
+        for name, target_id in relationships:
+            try:
+                rule = model.relationship_rule(name)
+                if rule.target is not None:
+                    rule.check_target(target_id, await self._model_after(target_id))
+                rule.check_count(counts[name])
+            except LedgerError as error:
+                if error.code is Code.MODEL_VIOLATION:
+                    refusals[f"{RELATIONSHIPS}/{name}/{target_id}"] = error
+                elif error.code is not Code.TWIN_NOT_FOUND:  # only the ledger sees a hidden target
+                    raise
+        named = f"in {model.id}, "
+        return [Misfit(key, refusals[key].detail.removeprefix(named)) for key in sorted(refusals)]
+
+    async def _model_after(self, twin_id: str) -> CompiledModel | None:
+        """Returns the model that a twin has after the migration; None for a free label."""
+        model_id = self.model if twin_id == self.twin_id else (await self._twin(twin_id)).model
+        is_checked = model_id.startswith(CHECKED_PREFIX)
+        raw = await self.reads.state_record(compiled_key(model_id)) if is_checked else None
+        return None if raw is None else decode_compiled(model_id, raw)
