@@ -254,8 +254,8 @@ def test_the_command_migrates_in_one_transaction_and_the_past_stays_readable(wor
     before = world.admin.twins.get("fan-1")
     listed = world.run("twin", "migrate", "fan-1", FAN, "--dry-run")
     assert (listed.exit_code, listed.stderr.count("\n    ")) == (1, 4)
-    command = ("twin", "migrate", "fan-1", FAN, "serial=17", "--delete", "sped")
-    command += ("--delete-desired", "speed", "--unrelate", "feeds/fan-1")
+    command = ["twin", "migrate", "fan-1", FAN, "serial=17", "--delete", "sped"]
+    command += ["--delete-desired", "speed", "--unrelate", "feeds/fan-1"]
     assert "5.0" in world.run(*command, "--dry-run").stdout
     assert "TWIN_MIGRATED fan-1, version 4" in world.run(*command).stdout
     after = world.admin.twins.get("fan-1")
@@ -264,9 +264,7 @@ def test_the_command_migrates_in_one_transaction_and_the_past_stays_readable(wor
     assert repr(earlier.properties) == repr(before.properties)
     rebuilt = world.admin.twins.get("fan-1", device_time=True)
     assert (rebuilt.model, repr(rebuilt.properties)) == (FAN, repr(after.properties))
-    assert "moved the twin fan-1 to" in world.run("twin", "history", "fan-1").stdout.replace(
-        "move ", "moved "
-    )
+    assert "move the twin fan-1 to the model" in world.run("twin", "history", "fan-1").stdout
 
 
 @pytest.mark.parametrize(

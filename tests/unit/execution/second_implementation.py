@@ -355,7 +355,7 @@ def read_join_file(raw: bytes) -> tuple[str, Map, str, Map]:
 
 WORK: Final = {
     "create_twin": 40,
-    "update_twin": 90,
+    "update_twin": 105,
     "relate": 170,
     "unrelate": 170,
     "retire_twin": 120,
@@ -417,7 +417,7 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
             work += 300 * n + sum(50 + 5 * key.count("/") for key in m.properties)
             work += 60 * len(m.relationships) + m.value_bytes
         for change in getattr(m, "changes", ()):
-            work += 15 + n * (4 * len(change.path.split("/")) + 8)
+            work += 10 + n * (5 * len(change.path.split("/")) + 10)
         if (kind == "admit_identity" and m.role == 1) or (
             kind == "rotate_key" and m.HasField("endorsement")
         ):
