@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from typing import Any, Final
@@ -14,7 +14,7 @@ from twinledger.dtdl.problems import Position, Report, Rule, RuleError, cite
 
 # Bounds the recursion. The limits of DTDL keep a valid document below 40.
 _NESTING_MAX: Final = 64
-_UNIT_HINT: Final = f"; semantic types and units need the context {language.QUANTITATIVE_TYPES}"
+_UNIT_HINT: Final = f'; for units, add {language.QUANTITATIVE_TYPES} to "@context"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,6 +192,8 @@ def _check_contexts(contexts: list[Any]) -> None:
     if extensions:
         names = " and ".join(map(cite, extensions[:5]))
         raise RuleError(Rule.EXTENSION, f"the only extension is quantitativeTypes;1, not {names}")
+    if language.NEWER_CONTEXT in others:
+        raise RuleError(Rule.NEWER, "it is written in DTDL 4")
     if others and not isinstance(others[0], str):
         raise RuleError(Rule.CONTEXT, "a context must be an id; a document cannot define terms")
     if others:
@@ -208,8 +210,7 @@ def _read_types(content: dict[str, Any], key: Key, dialect: Dialect) -> tuple[st
     types = list(dict.fromkeys(dialect.terms.get(each, each) for each in spellings))
     classes = [each for each in types if each in key.classes and each in dialect.classes]
     if len(classes) != 1:
-        choices = f"exactly one of {', '.join(key.classes)}" if key.classes[1:] else key.classes[0]
-        raise RuleError(Rule.TYPE, f"an element here must have the type {choices}")
+        raise RuleError(Rule.TYPE, f"an element here must be {_a(_either(key.classes))}")
     class_name = classes[0]
     semantic_types = [each for each in types if each in dialect.units]
     if len(semantic_types) > 1:
@@ -272,12 +273,10 @@ def _read_term_or_reference(
             return dialect.terms[content]
         if key.classes and content.startswith("dtmi:"):
             return Reference(read_id(content, dialect), position)
-    choices = [*key.terms]
-    if key.classes:
-        choices.append(f"{_a('/'.join(key.classes))} or its id")
-    value = cite(content) if isinstance(content, str) else "this"
+    choices = [*key.terms, f"{_a(_either(key.classes))} or its id"] if key.classes else key.terms
+    actual = f", not {cite(content)}" if isinstance(content, str) else ""
     rule = Rule.UNIT if name == "unit" else Rule.VALUE
-    raise RuleError(rule, f"{value} is not one of: {', '.join(choices)}")
+    raise RuleError(rule, f"it must be {_either(choices)}{actual}")
 
 
 def _hint(word: str, choices: Iterable[str], dialect: Dialect) -> str:
@@ -288,6 +287,11 @@ def _hint(word: str, choices: Iterable[str], dialect: Dialect) -> str:
         return '; a unit needs a semantic type, as in "@type": ["Property", "Temperature"]'
     similar = get_close_matches(word[:64], list(choices), n=1, cutoff=0.75)
     return f'; "{similar[0]}" is similar' if similar else ""
+
+
+def _either(choices: Sequence[str]) -> str:
+    *others, last = choices
+    return f"{', '.join(others)} or {last}" if others else last
 
 
 def _a(noun: str) -> str:

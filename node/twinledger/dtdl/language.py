@@ -15,6 +15,7 @@ from twinledger.dtdl.units import UNIT_KINDS, units_by_type
 V2: Final = 2
 V3: Final = 3
 CONTEXTS: Final = {"dtmi:dtdl:context;2": V2, "dtmi:dtdl:context;3": V3}
+NEWER_CONTEXT: Final = "dtmi:dtdl:context;4"
 QUANTITATIVE_TYPES: Final = "dtmi:dtdl:extension:quantitativeTypes;1"
 RESERVED_PREFIXES: Final = ("dtmi:dtdl:", "dtmi:standard:")
 

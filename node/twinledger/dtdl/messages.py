@@ -4,7 +4,7 @@ from functools import partial
 from typing import Final
 
 from twinledger.dtdl.elements import Element, Reference
-from twinledger.dtdl.problems import Rule, RuleError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.values import to_wire
 from twinledger.twins.models.definition import DEFINITION_BYTES_MAX
 from twinledger.v1 import model_pb2 as pb
@@ -16,7 +16,7 @@ def to_message(interface: Element) -> pb.Model:
     """Returns the model of an interface that passed `check_structure`.
 
     Raises:
-        RuleError: The message would be far too large.
+        LedgerError: MODEL_TOO_LARGE.
     """
     return _Writer().model(interface)
 
@@ -125,5 +125,6 @@ class _Writer:
         """Returns a text. A shared field is copied at each use, so copies must be bounded."""
         self._size += len(text) + _TEXT_OVERHEAD
         if self._size > DEFINITION_BYTES_MAX:
-            raise RuleError(Rule.CAPACITY, "its names and texts are longer than a model can be")
+            detail = f"its names and texts take more than {DEFINITION_BYTES_MAX:,} bytes"
+            raise LedgerError(Code.MODEL_TOO_LARGE, detail)
         return text

@@ -4,7 +4,7 @@ It takes three steps, and each needs the one before it to be free of problems: e
 itself, the rules between elements, and the rules that the ledger applies to a model.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from graphlib import CycleError, TopologicalSorter
@@ -31,6 +31,8 @@ DOCUMENT_BYTES_MAX: Final = 4 * 2**20
 """Parsed JSON can take 30 times the memory of its text."""
 MODELS_MAX: Final = 5_000
 """Of one call. A line that only extends a large model compiles to a large model too."""
+MODELS_BYTES_MAX: Final = 16 * 2**20
+"""Of one call. Labels are copied to each use of a field, so models can outgrow their documents."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,16 +68,14 @@ def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> 
     with suppress(EnoughProblemsError):
         interfaces = _read_interfaces(documents, report)
         models = {}
-        for model_id, interface in interfaces.items():
-            with report.at(interface.position):
-                models[model_id] = to_message(interface)
-                definitions[model_id] = _definition(models[model_id])
+        for model, definition in _translate(interfaces.values(), report):
+            models[model.id], definitions[model.id] = model, definition
         needed = dict.fromkeys(each for one in definitions.values() for each in one.needs)
         missing = tuple(each for each in needed if not (each in definitions or each in interfaces))
         order = [] if report.problems else _compile(interfaces, definitions, report)
         if not report.problems:
             return Parsed(tuple(models[model_id] for model_id in order if model_id in models))
-    return Parsed(problems=tuple(report.problems), missing=missing)
+    return Parsed(problems=tuple(report.problems), missing=missing[:MODELS_MAX])
 
 
 def _read_interfaces(documents: Mapping[str, bytes | str], report: Report) -> dict[str, Element]:
@@ -113,11 +113,22 @@ def _read_json(text: bytes | str) -> Any:
         raise RuleError(Rule.JSON, details.get(error.code, error.detail)) from None
 
 
-def _definition(model: Model) -> Definition:
-    try:
-        return read_model(model)
-    except LedgerError as error:  # it is valid DTDL by now, so this is a limit of the ledger
-        raise RuleError(Rule.CAPACITY, error.detail) from None
+def _translate(interfaces: Iterable[Element], report: Report) -> Iterator[tuple[Model, Definition]]:
+    """Yields the model of each interface that the ledger can hold."""
+    size = 0
+    for interface in interfaces:
+        try:
+            model = to_message(interface)
+            definition = read_model(model)
+        except LedgerError as error:  # it is valid DTDL by now, so this is a limit of the ledger
+            report.add(interface.position, Rule.CAPACITY, error.detail)
+            continue
+        size += len(definition.encoded)
+        if size > MODELS_BYTES_MAX:
+            message = f"models that are checked together may take {MODELS_BYTES_MAX:,} bytes"
+            report.add(interface.position, Rule.CAPACITY, message)
+            return
+        yield model, definition
 
 
 def _compile(

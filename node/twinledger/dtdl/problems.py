@@ -41,6 +41,7 @@ class Rule(StrEnum):
     LIMIT = auto()
     MODEL = auto()
     MISSING = auto()
+    NEWER = auto()
     EXTENSION = auto()
     CAPACITY = auto()
 
@@ -56,16 +57,18 @@ _ADVICE: Final = {
     Rule.UNIT: "Choose a semantic type, a unit and a schema that belong together.",
     Rule.UNIQUE: "Change or remove one of the two.",
     Rule.REFERENCE: "Define it inside this interface, or correct the id.",
-    Rule.VERSION: "Write both in version 3 of DTDL.",
+    Rule.VERSION: "Write these parts in version 3 of DTDL.",
     Rule.CYCLE: "Remove one of these references.",
     Rule.LIMIT: "Make the model smaller or flatter.",
     Rule.MODEL: "Change this model, or the one that it builds on.",
     Rule.MISSING: "Give the document that defines it too, or correct the id.",
+    Rule.NEWER: "Write it in version 3 of DTDL.",
     Rule.EXTENSION: 'Remove it from "@context", with the types and keys that it defines.',
     Rule.CAPACITY: "Shorten it or split it.",
 }
 _VERDICTS: Final = {
     Rule.MISSING: Verdict.INCOMPLETE,
+    Rule.NEWER: Verdict.UNSUPPORTED,
     Rule.EXTENSION: Verdict.UNSUPPORTED,
     Rule.CAPACITY: Verdict.UNSUPPORTED,
 }

@@ -108,6 +108,14 @@ def test_too_many_models_at_once_are_refused() -> None:
     assert problem.rule is Rule.CAPACITY
 
 
+def test_translating_stops_when_the_models_together_are_too_large(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("twinledger.dtdl.parser.MODELS_BYTES_MAX", 200)
+    (problem,) = parse_json(chain(10)).problems
+    assert problem.rule is Rule.CAPACITY
+
+
 def test_checking_stops_after_so_many_problems() -> None:
     assert len(parse_json([{}] * 100_000).problems) == PROBLEMS_MAX
 

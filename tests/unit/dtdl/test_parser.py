@@ -146,7 +146,8 @@ INNER = content("Component", "fan", schema=interface(model_id="dtmi:maker:Fan;1"
 MANY = [prop(f"property{n}") for n in range(2_000)]
 PROBLEMS: list[tuple[Json, str, Rule, str]] = [
     (interface(context="https://example.com/c"), "@context", Rule.CONTEXT, "https://example.com/c"),
-    (interface(context="dtmi:dtdl:context;4"), "@context", Rule.CONTEXT, "not the context of"),
+    (interface(context="dtmi:dtdl:context;1"), "@context", Rule.CONTEXT, "not the context of"),
+    (interface(context="dtmi:dtdl:context;4"), "@context", Rule.NEWER, "DTDL 4"),
     (interface(context=[V2, UNITS[1]]), "@context", Rule.CONTEXT, "is for DTDL 3"),
     (interface(context=[V2, "dtmi:other;1"]), "@context", Rule.EXTENSION, "'dtmi:other;1'"),
     (interface(prop(writeable=True)), "contents[0].writeable", Rule.KEY, '"writable" is similar'),

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.unit.dtdl.corpus import cases, needs_vectors, parse_json
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, MODELS_MAX
+from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, MODELS_BYTES_MAX, MODELS_MAX
 from twinledger.dtdl.problems import PROBLEMS_MAX, Rule, Verdict
 from twinledger.ledger.names import SEGMENT_LENGTH_MAX
 from twinledger.twins.models.definition import DEFINITION_BYTES_MAX
@@ -43,6 +43,7 @@ def test_the_page_states_the_limits_that_are_in_force() -> None:
         TABLE_BYTES_MAX,
         DOCUMENT_BYTES_MAX,
         MODELS_MAX,
+        MODELS_BYTES_MAX,
     )
     stated = re.findall(r"\| ([0-9,]+)[a-z ]* \|$", section(), re.MULTILINE)
     assert stated == [f"{each:,}" for each in limits]
