@@ -655,6 +655,7 @@ TWIN_ID = r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
 TWIN_KEY = (
     r"(reported|desired|telemetry)(/[A-Za-z0-9_.-]{1,64}){1,16}"
     rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}(\.[A-Za-z][A-Za-z0-9_]{{0,63}})?/{TWIN_ID}"
+    r"|command(/[A-Za-z0-9_.-]{1,64}){1,16}/#[1-9][0-9]{0,18}"
 ).encode()
 TOTALS_KEY = (
     rf"totals/(?P<series>{TWIN_ID}(/[A-Za-z0-9_.-]{{1,64}}){{1,16}})"
@@ -663,7 +664,8 @@ TOTALS_KEY = (
 # How the keys of the state tree begin.
 STATE_KEY = (
     rb"(consortium|configuration|protocol|proposals)\Z|(identity|proposal|recovery|evidence"
-    rb"|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy|totals)/"
+    rb"|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy|totals"
+    rb"|command-list)/"
 )
 
 

@@ -6,6 +6,8 @@ from twinledger.client.blocking.generated import SyncBatcher as SyncBatcher
 from twinledger.client.blocking.generated import SyncLedger as SyncLedger
 from twinledger.client.blocking.generated import SyncOperatedNode as SyncOperatedNode
 from twinledger.client.blocking.generated import connect_sync as connect_sync
+from twinledger.client.commands import CommandOutcome as CommandOutcome
+from twinledger.client.commands import CommandStatus as CommandStatus
 from twinledger.client.connecting import connect as connect
 from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
@@ -80,6 +82,7 @@ from twinledger.twins.access_rules import Permission as Permission
 from twinledger.twins.access_rules import Rule as Rule
 from twinledger.twins.access_rules import SignOff as SignOff
 from twinledger.twins.access_rules import Subject as Subject
+from twinledger.twins.commands import Command as Command
 from twinledger.twins.models.records import ModelRecord as ModelRecord
 from twinledger.twins.range_totals import Totals as Totals
 from twinledger.twins.records import Action as Action

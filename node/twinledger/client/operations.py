@@ -20,7 +20,7 @@ from twinledger.consortium.governance.changes import (
 )
 from twinledger.consortium.governance.changes import Change as ProposedChange
 from twinledger.ledger import json_form
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
@@ -242,6 +242,45 @@ def retire_twin(
             observed_at_us=_optional_us(observed_at),
         )
     )
+
+
+@checked
+def send_command(
+    twin_id: str, name: str, value: Value = None, *, deadline: Time, device: str = ""
+) -> Operation:
+    """Asks a twin's devices to do something. The version in its event is the request's number.
+
+    Args:
+        twin_id: The twin.
+        name: What to do, such as `reboot` or `motor/start`.
+        value: The request's value; None if it has none.
+        deadline: The block time from which an answer is too late; at most a day ahead.
+        device: The one identity that may answer; empty for any device with the permission.
+    """
+    return Operation(
+        send_command=operation_pb2.SendCommand(
+            twin_id=twin_id,
+            name=name,
+            value=None if value is None else _value(value, "value"),
+            deadline_us=microseconds(deadline),
+            device=device,
+        )
+    )
+
+
+@checked
+def answer_command(
+    twin_id: str, name: str, number: int, result: Value = None, *, error: str | None = None
+) -> Operation:
+    """Answers a request: it is done, perhaps with a `result`, or it failed with an `error`."""
+    answer = operation_pb2.AnswerCommand(twin_id=twin_id, name=name, number=number)
+    if result is not None:
+        answer.result.CopyFrom(_value(result, "result"))
+    if error is not None:
+        if result is not None:
+            raise LedgerError(Code.BAD_REQUEST, "an answer has a result or an error, not both")
+        answer.error = error
+    return Operation(answer_command=answer)
 
 
 @checked

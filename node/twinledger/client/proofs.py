@@ -75,7 +75,8 @@ def twin(twin_id: str, *, at: int | None = None) -> Question:
 def twin_property(twin_id: str, key: str, *, at: int | None = None) -> Question:
     """Asks for one property or relationship, or its absence; the others stay hidden.
 
-    `key` is `reported/PATH`, `desired/PATH`, `relationship/NAME/TARGET` or `telemetry/SERIES`.
+    `key` is `reported/PATH`, `desired/PATH`, `relationship/NAME/TARGET`, `telemetry/SERIES` or
+    `command/NAME/#NUMBER`.
     """
     return Question("property", {"twin_id": twin_id, "key": key, "height": at})
 

@@ -4,8 +4,9 @@ from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from typing import Annotated
 
 from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Between, Count, Seconds, Time
-from twinledger.client import operations
+from twinledger.arguments.forms import Between, Count, FiniteSeconds, Seconds, Time
+from twinledger.client import commands, operations
+from twinledger.client.commands import CommandOutcome, CommandStatus
 from twinledger.client.connection.session import Session
 from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
@@ -14,18 +15,19 @@ from twinledger.client.reading.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.reading.whole_twins import whole_twins
 from twinledger.client.records.differences import TwinDiff, differences
-from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.receipts import TransactionReceipt, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.recording import Recorder
-from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.wire import Value, microseconds, stated_microseconds
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
+from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals, check_range
 from twinledger.twins.totals import CALENDAR_END_US, HOUR_US
 from twinledger.v1 import twin_service_pb2
@@ -222,6 +224,84 @@ class Twins:
             timeout_seconds=timeout_seconds,
         )
         return await migration.run(dry_run=dry_run)
+
+    async def command(
+        self,
+        twin_id: str,
+        name: str,
+        value: Value = None,
+        *,
+        within_seconds: FiniteSeconds = 30,
+        device: str = "",
+        wait: bool = True,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> CommandOutcome:
+        """Sends a request to a twin's devices, and waits for its `outcome`.
+
+        Args:
+            twin_id: The twin.
+            name: What to do, such as `reboot` or `motor/start`.
+            value: The request's value; None if it has none.
+            within_seconds: How long a device has to answer, from the ledger's time; at most a day.
+            device: The one identity that may answer; empty for any device with the permission.
+            wait: If False, it returns the status SENT as soon as the request is certified.
+            authors: All signers, if a sign-off demands several.
+            timeout_seconds: How long to try to send it; this does not limit the waiting.
+        """
+        request = operations.send_command(twin_id, name, value, deadline=0, device=device)
+        # Set last, so that a wrong argument is refused before anything else happens.
+        request.send_command.deadline_us = self._session.time.now_us + round(within_seconds * 1e6)
+        # With an unproven receipt, a node could have us wait for the answer to another request.
+        status = await self._sender.submit(
+            self._sender.sign([request], authors),
+            Wait.CERTIFIED,
+            timeout_seconds,
+            prove_receipt=self._reads.prove_receipt,
+        )
+        number = receipt_of(status).events[0].version
+        if not wait:
+            return CommandOutcome(CommandStatus.SENT, number)
+        return await self.outcome(twin_id, number)
+
+    async def outcome(self, twin_id: str, number: int) -> CommandOutcome:
+        """Waits until a request is answered, has failed or has expired; each is proven.
+
+        Only a block proves that the deadline has passed. If the ledger is idle then, this submits
+        a transaction that is rejected and changes nothing.
+
+        Raises:
+            LedgerError: TWIN_RETIRED if the twin was retired while the request was open;
+                COMMAND_NOT_FOUND if it has dropped the request, or this identity may not read it.
+        """
+        return await commands.outcome(self._session, self._sender, self._reads, twin_id, number)
+
+    def commands(self, twin_id: str, *, follow: bool = True) -> AsyncGenerator[Command, None]:
+        """Yields a twin's open requests, oldest first and each once; with `follow` new ones too.
+
+        Each is proven, and so is that none is missing. If this identity may read only a part of
+        the twin, that rests on the answers of more members than may lie. Left out are requests that
+        name another device, and those that are answered or past their deadline when their turn
+        comes.
+
+        Raises:
+            LedgerError: TWIN_NOT_FOUND or TWIN_RETIRED.
+        """
+        return commands.open_requests(self._session, self._reads, twin_id, follow=follow)
+
+    async def answer(
+        self,
+        request: Command,
+        result: Value = None,
+        *,
+        error: str | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Answers a request: it is done, perhaps with a `result`, or it failed with an `error`."""
+        operation = operations.answer_command(
+            request.twin_id, request.name, request.number, result, error=error
+        )
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def get(
         self,

@@ -49,7 +49,7 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, Section, TwinId
 from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
 from twinledger.ledger.untrusted import quoted
-from twinledger.twins import tallies
+from twinledger.twins import commands, tallies
 from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
 from twinledger.twins.policy import POLICIES, Policy
 from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, SERIES_FORM, TwinRecord
@@ -230,6 +230,14 @@ SERIES: Final = TwinLeafKind(
     check_name=lambda series: names.path(series, PATH_DEPTH_MAX),
     count=_count_series,
 )
+COMMAND: Final = TwinLeafKind(
+    prefix=commands.REQUESTS,
+    readers=Readers.PATH_READERS,
+    name="command",
+    plural="commands",
+    form=commands.COMMAND_FORM,
+    check_name=commands.name_and_number,
+)
 
 TABLE = KindTable(
     _state_leaf(CONSORTIUM_KEY, Readers.EVERYONE, Consortium.decode),
@@ -263,6 +271,8 @@ TABLE = KindTable(
     _state_leaf(POLICIES, Readers.TWIN_ADMINISTRATORS, Policy.decode),
     PROPERTY,
     RELATIONSHIP,
+    COMMAND,
+    _state_leaf(commands.REQUEST_LISTS, Readers.TWIN_ADMINISTRATORS, commands.decode_list),
     SERIES,
     StateLeafKind(
         prefix=TOTALS,

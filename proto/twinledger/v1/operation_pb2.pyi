@@ -94,6 +94,8 @@ class Operation(google.protobuf.message.Message):
     REGISTER_MODEL_FIELD_NUMBER: builtins.int
     MIGRATE_TWIN_FIELD_NUMBER: builtins.int
     RECORD_FIELD_NUMBER: builtins.int
+    SEND_COMMAND_FIELD_NUMBER: builtins.int
+    ANSWER_COMMAND_FIELD_NUMBER: builtins.int
     ADMIT_IDENTITY_FIELD_NUMBER: builtins.int
     REVOKE_IDENTITY_FIELD_NUMBER: builtins.int
     ROTATE_KEY_FIELD_NUMBER: builtins.int
@@ -139,6 +141,14 @@ class Operation(google.protobuf.message.Message):
     @property
     def record(self) -> twinledger.v1.telemetry_pb2.Record:
         """Adds samples to series of a twin."""
+
+    @property
+    def send_command(self) -> global___SendCommand:
+        """Asks a twin's devices to do something before a deadline."""
+
+    @property
+    def answer_command(self) -> global___AnswerCommand:
+        """Answers such a request."""
 
     @property
     def admit_identity(self) -> global___AdmitIdentity:
@@ -207,6 +217,8 @@ class Operation(google.protobuf.message.Message):
         register_model: twinledger.v1.model_pb2.RegisterModel | None = ...,
         migrate_twin: global___MigrateTwin | None = ...,
         record: twinledger.v1.telemetry_pb2.Record | None = ...,
+        send_command: global___SendCommand | None = ...,
+        answer_command: global___AnswerCommand | None = ...,
         admit_identity: global___AdmitIdentity | None = ...,
         revoke_identity: global___RevokeIdentity | None = ...,
         rotate_key: global___RotateKey | None = ...,
@@ -222,9 +234,9 @@ class Operation(google.protobuf.message.Message):
         delete_sign_off: global___DeleteSignOff | None = ...,
         transfer_twin: global___TransferTwin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
+    def HasField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_sign_off", b"put_sign_off", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin"] | None: ...
 
 global___Operation = Operation
 
@@ -785,7 +797,8 @@ global___DeleteSignOff = DeleteSignOff
 @typing.final
 class TransferTwin(google.protobuf.message.Message):
     """Transfers a twin to another member. Needs transfer, and an author who is an admin or operator of
-    the new owner. The policy stays as it is. Raises the twin's version by 1.
+    the new owner. The policy stays as it is; the requests of commands are dropped.
+    Raises the twin's version by 1.
     """
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
@@ -818,3 +831,96 @@ class TransferTwin(google.protobuf.message.Message):
     def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
 
 global___TransferTwin = TransferTwin
+
+@typing.final
+class SendCommand(google.protobuf.message.Message):
+    """Asks a twin's devices to do something. Needs command at command/NAME. Raises the twin's version
+    by 1; the new version is the request's number.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    NAME_FIELD_NUMBER: builtins.int
+    VALUE_FIELD_NUMBER: builtins.int
+    DEADLINE_US_FIELD_NUMBER: builtins.int
+    DEVICE_FIELD_NUMBER: builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    name: builtins.str
+    """What to do, named like a property's path: reboot, motor/start."""
+    deadline_us: builtins.int
+    """The first block time at which an answer is too late; microseconds since 1970. It lies after
+    the block's time, by at most a day.
+    """
+    device: builtins.str
+    """The one device that may answer, member/name. Empty: any device with the permission."""
+    observed_at_us: builtins.int
+    """When it was decided; microseconds since 1970. Absent: not stated."""
+    @property
+    def value(self) -> twinledger.v1.value_pb2.Value:
+        """The request's value, of at most 8,192 canonical bytes. Absent means null: none."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        name: builtins.str = ...,
+        value: twinledger.v1.value_pb2.Value | None = ...,
+        deadline_us: builtins.int = ...,
+        device: builtins.str = ...,
+        observed_at_us: builtins.int | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "value", b"value"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "deadline_us", b"deadline_us", "device", b"device", "name", b"name", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "value", b"value"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+
+global___SendCommand = SendCommand
+
+@typing.final
+class AnswerCommand(google.protobuf.message.Message):
+    """Answers a request, once and before its deadline. Needs an author with the role device and write
+    at command/NAME. Raises the twin's version by 1.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    NAME_FIELD_NUMBER: builtins.int
+    NUMBER_FIELD_NUMBER: builtins.int
+    RESULT_FIELD_NUMBER: builtins.int
+    ERROR_FIELD_NUMBER: builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    name: builtins.str
+    """The request's name."""
+    number: builtins.int
+    """The request's number."""
+    error: builtins.str
+    """The device has failed, for this reason. Not empty."""
+    observed_at_us: builtins.int
+    """When the device did it; microseconds since 1970. Absent: not stated."""
+    @property
+    def result(self) -> twinledger.v1.value_pb2.Value:
+        """The device has done it, with this result."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        name: builtins.str = ...,
+        number: builtins.int = ...,
+        result: twinledger.v1.value_pb2.Value | None = ...,
+        error: builtins.str = ...,
+        observed_at_us: builtins.int | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "answer", b"answer", "error", b"error", "observed_at_us", b"observed_at_us", "result", b"result"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "answer", b"answer", "error", b"error", "name", b"name", "number", b"number", "observed_at_us", b"observed_at_us", "result", b"result", "twin_id", b"twin_id"]) -> None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["answer", b"answer"]) -> typing.Literal["result", "error"] | None: ...
+
+global___AnswerCommand = AnswerCommand

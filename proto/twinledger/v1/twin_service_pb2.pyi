@@ -252,6 +252,69 @@ class Series(google.protobuf.message.Message):
 global___Series = Series
 
 @typing.final
+class Command(google.protobuf.message.Message):
+    """A request to a twin's devices. It is open while it has no answer, block time is before its
+    deadline, and the twin is not retired.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    NUMBER_FIELD_NUMBER: builtins.int
+    NAME_FIELD_NUMBER: builtins.int
+    VALUE_FIELD_NUMBER: builtins.int
+    SENDER_FIELD_NUMBER: builtins.int
+    DEADLINE_US_FIELD_NUMBER: builtins.int
+    DEVICE_FIELD_NUMBER: builtins.int
+    ANSWERED_FIELD_NUMBER: builtins.int
+    RESULT_FIELD_NUMBER: builtins.int
+    ERROR_FIELD_NUMBER: builtins.int
+    ORIGIN_FIELD_NUMBER: builtins.int
+    number: builtins.int
+    """The version that the request gave the twin."""
+    name: builtins.str
+    """What is asked for."""
+    sender: builtins.str
+    """The first author of the request."""
+    deadline_us: builtins.int
+    """The first block time at which an answer is too late; microseconds since 1970."""
+    device: builtins.str
+    """The one device that may answer; empty if any may."""
+    answered: builtins.bool
+    """Whether it has an answer."""
+    error: builtins.str
+    """Why the device failed; empty unless it answered so."""
+    @property
+    def value(self) -> twinledger.v1.value_pb2.Value:
+        """The request's value; null if it has none."""
+
+    @property
+    def result(self) -> twinledger.v1.value_pb2.Value:
+        """The answer's value; null if there is none."""
+
+    @property
+    def origin(self) -> global___Origin:
+        """That of the answer, or of the request while there is no answer."""
+
+    def __init__(
+        self,
+        *,
+        number: builtins.int = ...,
+        name: builtins.str = ...,
+        value: twinledger.v1.value_pb2.Value | None = ...,
+        sender: builtins.str = ...,
+        deadline_us: builtins.int = ...,
+        device: builtins.str = ...,
+        answered: builtins.bool = ...,
+        result: twinledger.v1.value_pb2.Value | None = ...,
+        error: builtins.str = ...,
+        origin: global___Origin | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["origin", b"origin", "result", b"result", "value", b"value"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["answered", b"answered", "deadline_us", b"deadline_us", "device", b"device", "error", b"error", "name", b"name", "number", b"number", "origin", b"origin", "result", b"result", "sender", b"sender", "value", b"value"]) -> None: ...
+
+global___Command = Command
+
+@typing.final
 class Twin(google.protobuf.message.Message):
     """A twin."""
 
@@ -267,6 +330,7 @@ class Twin(google.protobuf.message.Message):
     PROPERTIES_FIELD_NUMBER: builtins.int
     RELATIONSHIPS_FIELD_NUMBER: builtins.int
     SERIES_FIELD_NUMBER: builtins.int
+    COMMANDS_FIELD_NUMBER: builtins.int
     PARTIAL_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """Its id."""
@@ -283,7 +347,7 @@ class Twin(google.protobuf.message.Message):
     successor_id: builtins.str
     """The twin that replaced it; empty when none."""
     partial: builtins.bool
-    """True when it has properties, relationships or series that the caller may not read."""
+    """True when it has parts that the caller may not read."""
     @property
     def properties(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Property]:
         """Its properties, ordered by section and path."""
@@ -295,6 +359,10 @@ class Twin(google.protobuf.message.Message):
     @property
     def series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Series]:
         """Its series, ordered by name."""
+
+    @property
+    def commands(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Command]:
+        """Its newest requests, ordered by number."""
 
     def __init__(
         self,
@@ -309,9 +377,10 @@ class Twin(google.protobuf.message.Message):
         properties: collections.abc.Iterable[global___Property] | None = ...,
         relationships: collections.abc.Iterable[global___Relationship] | None = ...,
         series: collections.abc.Iterable[global___Series] | None = ...,
+        commands: collections.abc.Iterable[global___Command] | None = ...,
         partial: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["commands", b"commands", "history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
 
 global___Twin = Twin
 

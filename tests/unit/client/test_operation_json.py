@@ -62,6 +62,11 @@ EVERY_KIND = [
     operations.register_model(
         model("dtmi:maker:Pump;1", prop("modes", array(enum("on", "off"))), extends=["dtmi:a:B;1"])
     ),
+    operations.send_command("pump-7", "reboot", deadline=5),
+    operations.send_command("pump-7", "motor/start", {"rpm": 5.0}, deadline=5, device="utility/gw"),
+    operations.answer_command("pump-7", "reboot", 2),
+    operations.answer_command("pump-7", "motor/start", 3, [1]),
+    operations.answer_command("pump-7", "motor/start", 3, error="jammed"),
     operations.put_rule(
         "pump-7",
         operations.rule(

@@ -72,6 +72,10 @@ def right_value(annotation: Any) -> object:
         return 1
     if kind is MessageSigner:
         return Identity.generate("utility/gateway").key
+    if kind is client.Command:
+        request = Mock(spec=kind, twin_id="pump-7", number=2)
+        request.name = "reboot"
+        return request
     if kind is tuple:
         return ()
     return next(iter(kind)) if issubclass(kind, Enum) else kind.__new__(kind)

@@ -39,9 +39,11 @@ from tests.unit.ledger.wire import (
 from tests.unit.twins.models.build import model, prop
 from twinledger.client.operations import (
     admit_identity,
+    answer_command,
     register_model,
     replace_node,
     rotate_key,
+    send_command,
     update_node,
 )
 from twinledger.consensus import Configuration, NodeId
@@ -473,7 +475,7 @@ class Hostile:
 
     # Twins.
 
-    def _twin(self, _chain: Chain) -> Operation:
+    def _twin(self, chain: Chain) -> Operation:
         twin_id = self._mostly(self._one_of((*TWINS, "new")), ("", "é"))
         path = self._mostly(self._one_of(PATHS), ("", "/"))
         number: Any = self._one_of((1, -1.5, 2**63 - 1, "text", None, [[[1]]], {"a": {"b": b""}}))
@@ -491,6 +493,8 @@ class Hostile:
                     twin_id, model_id, set_(path, number), properties=[f"reported/{path}"]
                 ),
                 lambda: retire(twin_id, other),
+                lambda: send_command(twin_id, path, number, deadline=chain.now_us + 1_000_000),
+                lambda: answer_command(twin_id, path, self._random.randrange(9), number),
                 lambda: transfer(twin_id, self._member()),
             )
         )()

@@ -144,7 +144,7 @@ def subtree_root(leaves: dict[bytes, bytes], depth: int = 0) -> bytes:
     return domain("state-node", b"".join(subtree_root(half, depth + 1) for half in halves))
 
 
-TWINS_OWN: Final = ("property/", "relationship/")
+TWINS_OWN: Final = ("property/", "command/", "relationship/")
 
 
 def state_root(state: State) -> bytes:
@@ -364,7 +364,9 @@ WORK: Final = {
     "delete_access_rule": 320,
     "put_sign_off": 320,
     "delete_sign_off": 320,
-    "transfer_twin": 200,
+    "transfer_twin": 1000,
+    "send_command": 500,
+    "answer_command": 500,
     "register_model": 3000,
     "admit_identity": 40,
     "revoke_identity": 3000,
@@ -409,6 +411,9 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
         m = getattr(operation, kind)
         texts = () if kind == "register_model" else TEXTS  # its `model` is a message
         need(all(matches(form, getattr(m, name)) for name, form in texts if hasattr(m, name)))
+        if kind in ("send_command", "answer_command"):
+            work += n * (20 + 10 * len(m.name.split("/")))
+            work += len(encode(carried(m, "value" if kind == "send_command" else "result")))
         need(kind not in WELL_FORMED or WELL_FORMED[kind](m, limits))
         work += WORK[kind] + 10 * n
         if kind == "register_model":
@@ -499,6 +504,19 @@ def value_of(m: Any) -> Any:
     return Timestamp(value) if kind == "timestamp_value" else value
 
 
+def carried(m: Any, field: str) -> Any:
+    """The value of a request or an answer."""
+    return value_of(getattr(m, field)) if m.HasField(field) else None
+
+
+def is_command(m: Any, field: str, limits: dict[str, int], depth: int) -> bool:
+    return (
+        matches(f"{SEGMENT}(/{SEGMENT}){{0,{depth - 1}}}", m.name)
+        and (not m.HasField(field) or is_value(getattr(m, field), limits["max_value_depth"]))
+        and len(encode(carried(m, field))) <= 8192
+    )
+
+
 def is_policy_path(path: str, depth: int = 16) -> bool:
     of_property = f"(reported|desired|telemetry|command)(/{SEGMENT}){{0,{depth}}}"
     return matches(f"|{of_property}|relationship(/{RELATIONSHIP}(/{TWIN})?)?", path)
@@ -569,7 +587,7 @@ ADDRESSES: Final = ("peer_address", "client_address")
 KEYS: Final = ("witness_key", "log_key")
 TEXTS: Final = (
     *[(name, TWIN) for name in ("twin_id", "source_id", "target_id")],
-    *(("name", RELATIONSHIP), ("model", "[ -~]{0,128}"), ("successor_id", f"|{TWIN}")),
+    *(("device", f"|{IDENTITY}"), ("model", "[ -~]{0,128}"), ("successor_id", f"|{TWIN}")),
     *(("new_owner", NAME), ("identity", IDENTITY), ("subject", SUBJECT), ("node_id", f"|{NAME}")),
 )
 """Fields that have one form in all operations; some operations have no others to check."""
@@ -580,6 +598,13 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
     "update_twin": lambda m, limits: m.changes and are_changes(m.changes, limits),
     "register_model": lambda m, _: own_lines(m.model),
     "migrate_twin": is_migration,
+    "relate": lambda m, _: matches(RELATIONSHIP, m.name),
+    "unrelate": lambda m, _: matches(RELATIONSHIP, m.name),
+    "send_command": lambda m, limits: is_command(m, "value", limits, limits["max_path_depth"]),
+    "answer_command": lambda m, limits: (
+        is_command(m, "result", limits, 16)
+        and (not m.HasField("error") or (m.error and len(encode(m.error)) <= 8192))
+    ),
     "retire_twin": lambda m, _: m.successor_id != m.twin_id,
     "put_access_rule": lambda m, limits: (
         is_policy_path(m.rule.path, limits["max_path_depth"])
@@ -1468,7 +1493,57 @@ class Transaction:
         self.need_right(TRANSFER, m.twin_id, record, "")
         need(m.new_owner in load_consortium(self.state)["members"])
         need(m.new_owner != record["owner"] and self.speaks(m.new_owner, 1, 2))
+        for key in (*self.requests(m.twin_id), f"command-list/{m.twin_id}"):
+            self.state.pop(key, None)
         return self.update(m.twin_id, record | {"owner": m.new_owner}, "TWIN_TRANSFERRED")
+
+    # "Commands"
+
+    def requests(self, twin_id: str) -> dict[str, Map]:
+        """A twin's requests by key and in the order of their numbers, with when they close."""
+        keys = [key for key in self.state if key.startswith(f"command/{twin_id}/")]
+        rows = {k: get(self.state, k) for k in sorted(keys, key=lambda k: int(k.split("#")[1]))}
+        for row in rows.values():
+            row["closes"] = row["origin"]["block_time"] if row["answered"] else row["deadline_us"]
+        return rows
+
+    def put_request(self, m: Any, number: int, request: Map) -> None:
+        name = f"{m.name}/#{number}"
+        self.put(f"command/{m.twin_id}/{name}", request | self.origin(m, f"command/{name}"))
+        lines = []
+        for key, row in self.requests(m.twin_id).items():
+            name, digits = key.split("/", 2)[2].split("/#")
+            lines.append(f"{digits} {row['closes']:d} {row['answered']:d} {row['sender']} {name}")
+        self.put(f"command-list/{m.twin_id}", {"requests": "\n".join(lines)})
+
+    def send_command(self, m: Any) -> Event:
+        record, sender = get(self.state, f"twin/{m.twin_id}"), self.authors[0].identity
+        need(record and not record["retired"] and 0 < m.deadline_us - self.time_us <= 86400 * 10**6)
+        self.need_right(COMMAND, m.twin_id, record, f"command/{m.name}")
+        device = get(self.state, f"identity/{m.device}")
+        need(not m.device or (device and device["role"] == 3 and not device["revoked"]))
+        rows = self.requests(m.twin_id)
+        senders = [row["sender"] for row in rows.values() if self.time_us < row["closes"]]
+        need(senders.count(sender) < 8)
+        need(len(senders) < (32 if self.speaks(record["owner"], 1, 2) else 16))
+        if len(rows) == 48:
+            del self.state[min(rows, key=lambda key: rows[key]["closes"])]
+        request = {"value": carried(m, "value"), "deadline_us": m.deadline_us, "device": m.device}
+        request |= {"sender": sender, "model": record["model"]}
+        request |= {"answered": False, "error": "", "result": None}
+        self.put_request(m, record["version"] + 1, request)
+        return self.update(m.twin_id, record, "COMMAND_SENT")
+
+    def answer_command(self, m: Any) -> Event:
+        record, path = get(self.state, f"twin/{m.twin_id}"), f"command/{m.name}"
+        request = self.requests(m.twin_id).get(f"command/{m.twin_id}/{m.name}/#{m.number}", {})
+        need(request and not record["retired"] and self.time_us < request.pop("closes"))
+        devices = [a for a in self.authors if a.role == 3 and request["device"] in ("", a.identity)]
+        need(any(self.may(device, WRITE, m.twin_id, record, path) for device in devices))
+        self.need_right(WRITE, m.twin_id, record, path)
+        answer = {"answered": True, "error": m.error, "result": carried(m, "result")}
+        self.put_request(m, m.number, request | answer)
+        return self.update(m.twin_id, record, "COMMAND_ANSWERED")
 
     # "Policy"
 

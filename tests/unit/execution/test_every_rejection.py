@@ -43,10 +43,12 @@ from tests.unit.twins.models.build import model
 from tests.unit.twins.operations.test_parsing import BAD as BAD_OPERATIONS
 from twinledger.client.operations import (
     admit_identity,
+    answer_command,
     bring_node,
     propose,
     register_model,
     replace_node,
+    send_command,
     submit_evidence,
     update_node,
     vote,
@@ -111,6 +113,10 @@ OPERATIONS: dict[Code, Operation] = {
     Code.TOO_MANY_RELATIONSHIPS: relate("pump", "fills", "pump"),
     Code.BAD_SAMPLE_TIME: record("pump", batch("a", [2 * START_US], [1])),
     Code.TOO_MANY_SERIES: record("pump", batch("a", [1], [1]), batch("b", [1], [1])),
+    Code.DEADLINE_PASSED: send_command("pump", "reboot", deadline=START_US),
+    Code.DEADLINE_TOO_FAR: send_command("pump", "reboot", deadline=2 * START_US),
+    Code.WRONG_DEVICE: send_command("pump", "reboot", deadline=START_US + 1, device="utility/op"),
+    Code.COMMAND_NOT_FOUND: answer_command("pump", "reboot", 1),
     Code.ACCESS_DENIED: retire("theirs"),
     Code.SIGN_OFF_MISSING: retire("signed"),
     Code.RULE_NOT_FOUND: delete_rule("pump", "everyone", effect=Effect.REVOKE),
@@ -196,6 +202,27 @@ def without_model(chain: Chain) -> bytes:
     return chain.sign(create("new"))
 
 
+def commanding(chain: Chain, count: int) -> Operation:
+    """Sends requests, of which the first has the number 3, and returns another."""
+    request = send_command("pump", "reboot", deadline=START_US + 1)
+    assert chain.submit(*[request] * count).committed
+    return request
+
+
+def answering_again(chain: Chain) -> bytes:
+    device, answer = signer("utility/device"), answer_command("pump", "reboot", 3)
+    commanding(chain, 1)
+    chain.submit(admit(device.identity, device.key.public_key, Role.DEVICE))
+    assert chain.submit(answer, by=[device]).committed
+    return chain.sign(answer, by=[device])
+
+
+def answering_late(chain: Chain) -> bytes:
+    commanding(chain, 1)
+    chain.append(time_us=START_US + 1)
+    return chain.sign(answer_command("pump", "reboot", 3))
+
+
 # What needs the state it meets, or another signer.
 GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.NOT_A_VOTER: lambda chain: chain.sign(withdraw(1), by=[signer("utility/op")]),
@@ -206,6 +233,9 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.MEMBER_NAME_USED: removed,
     Code.MODEL_REQUIRED: without_model,
     Code.MODEL_UNRELATED: unrelated_model,
+    Code.TOO_MANY_COMMANDS: lambda chain: chain.sign(commanding(chain, 8)),
+    Code.COMMAND_ANSWERED: answering_again,
+    Code.COMMAND_EXPIRED: answering_late,
     Code.JOIN_INVALID: lambda chain: proposing(chain, AdmitMember(b"no join file")),
     Code.VOTED_TWICE: lambda chain: chain.sign(vote(1, plan_of(chain, 1), approve=True)),
     Code.PLAN_CHANGED: lambda chain: chain.sign(vote(1, bytes(32), approve=True)),

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.execution.chain import UTILITY, Chain
+from tests.unit.execution.chain import START_US, UTILITY, Chain, signer
 from tests.unit.execution.steps import steps
 from tests.unit.ledger.wire import (
     admit,
@@ -24,7 +24,7 @@ from tests.unit.ledger.wire import (
     update,
 )
 from tests.unit.twins.models.build import array, map_of, model, prop, relationship
-from twinledger.client.operations import register_model
+from twinledger.client.operations import answer_command, register_model, send_command
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
 from twinledger.ledger.roles import Role
@@ -92,6 +92,14 @@ def admitting(size: int) -> Iterator[Operation]:
         yield revoke(f"utility/d{number}")
 
 
+def commanding(size: int) -> Iterator[Operation]:
+    """Requests to a twin that soon has no room for more, and to twins of their own."""
+    for number in range(size):
+        yield create(f"t{number}")
+        for twin_id in ("pump", f"t{number}"):
+            yield send_command(twin_id, "reboot", deadline=START_US + 1)
+
+
 BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "properties above and below one another": turning,
     "new properties": setting,
@@ -100,6 +108,7 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "migrations": migrating,
     "policies": ruling,
     "identities": admitting,
+    "commands": commanding,
 }
 
 
@@ -140,6 +149,22 @@ def test_a_migration_does_not_decode_more_than_it_declared():
         return steps(lambda: chain.execute(payload))
 
     assert count("large") == count("small")
+
+
+def test_answering_a_large_request_costs_no_more_than_answering_a_small_one():
+    device = signer("utility/device")
+
+    def count(value: list[None]) -> int:
+        chain = Chain()
+        admitted = admit(device.identity, device.key.public_key, Role.DEVICE)
+        chain.submit(
+            admitted, create("pump"), send_command("pump", "x", value, deadline=START_US + 1)
+        )
+        payload = chain.payload(chain.sign(answer_command("pump", "x", 2), by=[device]))
+        assert not chain.execute(payload).refusals
+        return steps(lambda: chain.execute(payload))
+
+    assert count([None] * 8_000) == count([])
 
 
 def test_rules_that_have_expired_cost_little_more_than_those_about_something_else():

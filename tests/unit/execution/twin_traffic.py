@@ -10,10 +10,11 @@ from tests.unit.execution.hostile import Hostile, ground, voting
 from tests.unit.ledger.wire import admit, create
 from tests.unit.twins.models import build
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import DAY_US, Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.values import to_wire
+from twinledger.twins.commands import load_list
 from twinledger.twins.models import model_of
 from twinledger.twins.models.table import lines_of
 from twinledger.twins.reading import properties, relationships, twins
@@ -32,6 +33,7 @@ KINDS: Final = (
     *["relate"] * 6,
     *["put_access_rule"] * 12,
     *["create_twin"] * 3,
+    *["send_command", "answer_command"] * 6,
     *["unrelate", "transfer_twin", "put_sign_off", "admit_identity"] * 2,
     *("retire_twin", "delete_access_rule", "delete_sign_off", "revoke_identity", "rotate_key"),
 )
@@ -106,6 +108,8 @@ class TwinTraffic(Hostile):
         authors = self._random.sample(people, self._one_of((1, 1, 2)))
         if self._random.random() < 0.6:
             authors += [who for who in people if who.role is Role.ADMIN and who not in authors]
+        if "answer_command" in kinds:
+            authors += [who for who in people if who.role is Role.DEVICE and who not in authors]
         self._random.shuffle(authors)
         by = [self.signer(who) for who in authors]
         return chain.sign(*operations, by=by, expires_in_us=self._one_of((3, 3, 5)) * SECOND_US)
@@ -135,6 +139,21 @@ class TwinTraffic(Hostile):
 
     def transfer_twin(self, chain: Chain) -> Fields:
         return self._of_twin(chain) | {"new_owner": self._one_of((*MEMBERS, "nobody"))}
+
+    def send_command(self, chain: Chain) -> Fields:
+        ahead_us = self._mostly(self._one_of((1, 2, 9)) * SECOND_US, (0, DAY_US, DAY_US + 1))
+        return self._of_command("value") | {
+            "deadline_us": chain.now_us + ahead_us,
+            "device": self._one_of(("", "", "utility/dev", self._person())),
+        }
+
+    def answer_command(self, chain: Chain) -> Fields:
+        fields = self._of_command(self._one_of(("result", "error")))
+        listed = load_list(chain.state, fields["twin_id"])
+        if listed and not self._is_odd():
+            request = self._one_of(listed[-3:])
+            fields |= {"name": request.name, "number": request.number}
+        return fields
 
     def put_access_rule(self, chain: Chain) -> Fields:
         rule = {"subject": self._subject(), "effect": self._one_of((1, 2))}
@@ -184,6 +203,14 @@ class TwinTraffic(Hostile):
             fields["expected_version"] = self._random.randrange(6)
         if self._random.random() < 0.3:
             fields["observed_at_us"] = self._one_of((0, chain.now_us, -(2**63)))
+        return fields
+
+    def _of_command(self, field: str) -> Fields:
+        """What requests and answers have."""
+        fields: Fields = {"twin_id": self._twin_id(), "name": self._mostly("a", ODD_PATHS + PATHS)}
+        value = self._mostly(self._one_of(VALUES), (*ODD_VALUES, "x" * 8_187, "x" * 8_188))
+        if self._random.random() < 0.7:
+            fields[field] = self._mostly("no", ("",)) if field == "error" else to_wire(value)
         return fields
 
     def _changes(self, *hows: str) -> list[Fields]:

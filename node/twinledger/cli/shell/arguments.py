@@ -14,6 +14,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 
 _RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
+_DURATION: Final = re.compile(r"(?P<count>[1-9][0-9]{0,4})(?P<unit>[smhd])")
 _SECONDS_OF_UNIT: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 
 
@@ -112,6 +113,14 @@ def moment_of(
     if text.removeprefix("-").isdecimal():
         raise click.BadParameter(f"{text} is not a block number (height): they begin at 0")
     return Timestamp(number)
+
+
+def seconds_of(_ctx: click.Context, _parameter: click.Parameter, text: str) -> int:
+    """Parses a duration such as `30s` or `2h` to seconds; a click callback."""
+    duration = _DURATION.fullmatch(text)
+    if duration is None:
+        raise click.BadParameter(f"{text!r} is not a duration like 30s, 5m, 2h or 1d")
+    return int(duration["count"]) * _SECONDS_OF_UNIT[duration["unit"]]
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

@@ -4,5 +4,5 @@ They turn arguments into calls of the SDK and print the results. They decide not
 and only the command line imports them.
 
 Read in this order: ``commands`` (the `twin` group), ``writing``, ``reading``, ``proving``,
-``samples``, ``totals``, ``access``; ``modelled`` serves writing and reading.
+``samples``, ``totals``, ``devices``, ``access``; ``modelled`` serves writing and reading.
 """

@@ -3,6 +3,7 @@
 import click
 
 from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.twins.devices import answer, list_commands, send_command
 from twinledger.cli.twins.proving import prove
 from twinledger.cli.twins.reading import diff, get, history, list_twins, trace, watch
 from twinledger.cli.twins.samples import print_samples, record
@@ -40,6 +41,9 @@ for _command in (
     record,
     print_samples,
     migrate,
+    send_command,
+    list_commands,
+    answer,
     history,
     diff,
     trace,

@@ -17,6 +17,7 @@ from twinledger.cli.shell.output import (
     time_text,
 )
 from twinledger.cli.shell.rendering import operations_text, print_differences, value_text
+from twinledger.cli.twins.devices import print_requests
 from twinledger.cli.twins.modelled import units_of
 from twinledger.client import Cursor, Direction, Ledger, Timestamp, Twin, TwinSummary, TwinUpdate
 from twinledger.ledger.json_form import record_to_json
@@ -170,6 +171,7 @@ def _print_twin(twin: Twin, units: dict[str, str], full: bool) -> None:
                 for each in twin.series
             ],
         )
+    print_requests(twin, full)
 
 
 @click.command(

@@ -14,6 +14,7 @@ from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Between, Count, FiniteSeconds, Seconds, Time
 from twinledger.client.access import AccessControl
 from twinledger.client.blocking.loop_thread import LoopThread
+from twinledger.client.commands import CommandOutcome
 from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.identities import Identities
@@ -46,6 +47,7 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.roles import Role
 from twinledger.queries.trace import Direction
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.commands import Command
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals
 
@@ -286,6 +288,65 @@ class SyncTwins:
                 dry_run=dry_run,
                 timeout_seconds=timeout_seconds,
             )
+        )
+
+    def command(
+        self,
+        twin_id: str,
+        name: str,
+        value: Value = None,
+        *,
+        within_seconds: FiniteSeconds = 30,
+        device: str = "",
+        wait: bool = True,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> CommandOutcome:
+        """Sends a request to a twin's devices, and waits for its `outcome`.
+
+        See `Twins.command`.
+        """
+        return self._thread.run(
+            self._async.command(
+                twin_id,
+                name,
+                value,
+                within_seconds=within_seconds,
+                device=device,
+                wait=wait,
+                authors=authors,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def outcome(self, twin_id: str, number: int) -> CommandOutcome:
+        """Waits until a request is answered, has failed or has expired; each is proven.
+
+        See `Twins.outcome`.
+        """
+        return self._thread.run(self._async.outcome(twin_id, number))
+
+    def commands(self, twin_id: str, *, follow: bool = True) -> Iterator[Command]:
+        """Yields a twin's open requests, oldest first and each once; with `follow` new ones too.
+
+        See `Twins.commands`.
+        """
+        return self._thread.iterate(self._async.commands(twin_id, follow=follow))
+
+    def answer(
+        self,
+        request: Command,
+        result: Value = None,
+        *,
+        error: str | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Answers a request: it is done, perhaps with a `result`, or it failed with an `error`.
+
+        See `Twins.answer`.
+        """
+        return self._thread.run(
+            self._async.answer(request, result, error=error, timeout_seconds=timeout_seconds)
         )
 
     def get(

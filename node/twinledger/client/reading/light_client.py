@@ -179,7 +179,8 @@ class LightClient:
         if verified_claim is not None:
             return verified_claim
         try:
-            return await self._ask_under(self._required_trust, question, at_head, timeout_seconds)
+            attempt = self._asking(self._required_trust, question, at_head)
+            return await self.session.ask(attempt, timeout_seconds)
         except LedgerError as error:
             if error.code is not Code.PRUNED or not at_head:
                 raise
@@ -221,9 +222,33 @@ class LightClient:
             height = answer.height
         return values, height
 
-    async def _ask_under(
-        self, trust: TrustState, question: Question, at_head: bool, timeout_seconds: float | None
-    ) -> VerifiedClaim:
+    async def ask_several(
+        self, question: Question, is_whole: Callable[[Any], bool]
+    ) -> list[VerifiedClaim]:
+        """Requests a claim from which a node may omit parts, all under the current head.
+
+        It asks until a claim is whole, or more members than may lie have answered, or, as for any
+        refusal, no other node can be reached.
+        """
+        ask_node = self._asking(self._required_trust, question, at_head=True)
+        claims: list[VerifiedClaim] = []
+
+        async def attempt(node: RemoteNode, seconds: float) -> None:
+            claims.append(answer := await ask_node(node, seconds))
+            if not is_whole(answer.claim):
+                raise LedgerError(Code.ACCESS_DENIED, "it proves only a part")
+
+        try:
+            await self.session.ask(attempt)
+        except LedgerError as error:
+            if error.code is not Code.ACCESS_DENIED or not claims:
+                raise
+        return claims
+
+    def _asking(
+        self, trust: TrustState, question: Question, at_head: bool
+    ) -> Callable[[RemoteNode, float], Awaitable[VerifiedClaim]]:
+        """Returns the function that asks one node, and verifies its claim under `trust`."""
         message, certificate = question.to_message(0), self._certificate
         message.under_size = trust.size
 
@@ -233,7 +258,7 @@ class LightClient:
                 node, _verify_claim, raw, question, trust, certificate, at_head
             )
 
-        return await self.session.ask(attempt, timeout_seconds)
+        return attempt
 
     async def close(self) -> None:
         """Saves the head if it is not saved yet."""

@@ -87,6 +87,10 @@ class PlainReads:
 
         return await self._session.read(attempt)
 
+    async def twin_with_commands(self, twin_id: str) -> Twin:
+        """Returns a twin."""
+        return await self.twin(twin_id, None)
+
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest
     ) -> AsyncGenerator[TwinSummary, None]:

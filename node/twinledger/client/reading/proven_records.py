@@ -30,9 +30,10 @@ from twinledger.proofs.claims import (
     TwinClaim,
 )
 from twinledger.twins import records
+from twinledger.twins.commands import Command
 from twinledger.twins.operations import registry
 from twinledger.twins.records import Origin, Property, Relationship, Series
-from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, SERIES, twin_leaf_kind
+from twinledger.twins.state_kinds import COMMAND, PROPERTY, RELATIONSHIP, SERIES, twin_leaf_kind
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1 import twin_service_pb2
 
@@ -82,6 +83,7 @@ def twin_with_leaves(
         (_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
         (_relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP),
         (_series(k, v) for kind, k, v in disclosed if kind is SERIES),
+        (Command.read(record.twin_id, k, v) for kind, k, v in disclosed if kind is COMMAND),
         partial=partial,
     )
 

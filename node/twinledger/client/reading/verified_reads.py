@@ -53,6 +53,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
+from twinledger.proofs.claims import TwinClaim
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
@@ -124,6 +125,22 @@ class VerifiedReads:
     async def state_record(self, key: bytes) -> bytes | None:
         """Returns the newest record at a key of the state tree."""
         return (await self._light.state([key], None))[0][key]
+
+    async def twin_with_commands(self, twin_id: str) -> Twin:
+        """Returns a twin with all requests that this identity may read.
+
+        The proof of a part of a twin does not show what else is readable. So if no node proves the
+        whole twin, the requests are collected from more members than may lie.
+        """
+        twin = await self.twin(twin_id, None)
+        if not twin.partial:
+            return twin
+        answers = await self._light.ask_several(
+            proofs.readable_twin(twin_id), lambda claim: isinstance(claim, TwinClaim)
+        )
+        twins = [twin_of(each.claim, each.height) for each in answers]
+        requests = {request.number: request for each in twins for request in each.commands}
+        return replace(twins[-1], commands=tuple([requests[each] for each in sorted(requests)]))
 
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest

@@ -11,6 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.names import IdentityName, PropertyPath, RelationshipName, Section, TwinId
 from twinledger.ledger.transaction import TransactionId
+from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series
 from twinledger.v1 import operation_pb2, twin_service_pb2
@@ -59,6 +60,22 @@ def totals_from_message(message: twin_service_pb2.Totals) -> Totals:
     return Totals(**content | {name: from_message(content[name]) for name in ("min", "max")})
 
 
+def _command(twin_id: str, message: twin_service_pb2.Command) -> Command:
+    return Command(
+        twin_id=twin_id,
+        number=message.number,
+        name=message.name,
+        value=from_message(message.value),
+        sender=message.sender,
+        deadline_us=message.deadline_us,
+        device=message.device or None,
+        answered=message.answered,
+        result=from_message(message.result),
+        error=message.error or None,
+        origin=origin_from_message(message.origin),
+    )
+
+
 def _explain_missing(record: object, name: str) -> NoReturn:
     """Raises the error for a missing attribute; for one that a whole twin has, with advice."""
     text = f"{type(record).__name__!r} object has no attribute {name!r}"
@@ -98,7 +115,8 @@ class TwinSummary:
         self,
         properties: Iterable[Property],
         relationships: Iterable[Relationship],
-        series: Iterable[Series],
+        series: Iterable[Series] = (),
+        commands: Iterable[Command] = (),
         *,
         partial: bool,
     ) -> "Twin":
@@ -109,6 +127,7 @@ class TwinSummary:
             properties=tuple(properties),
             relationships=tuple(relationships),
             series=tuple(series),
+            commands=tuple(sorted(commands, key=lambda each: each.number)),
             partial=partial,
         )
 
@@ -129,18 +148,20 @@ class TwinSummary:
 
 @dataclass(frozen=True, slots=True)
 class Twin(TwinSummary):
-    """A twin at one height, with its properties, relationships and series.
+    """A twin at one height, with its properties, relationships, series and commands.
 
     Attributes:
         properties: Ordered by section and path.
         relationships: Outgoing, ordered by name and target.
         series: Its series of samples, ordered by name.
-        partial: Whether it has properties, relationships or series that this identity may not read.
+        commands: Its newest requests, open or not, ordered by number.
+        partial: Whether it has parts that this identity may not read.
     """
 
     properties: tuple[Property, ...]
     relationships: tuple[Relationship, ...]
     series: tuple[Series, ...] = ()
+    commands: tuple[Command, ...] = ()
     partial: bool = False
 
     @property
@@ -169,6 +190,7 @@ class Twin(TwinSummary):
             map(_property, message.properties),
             map(_relationship, message.relationships),
             map(_series, message.series),
+            (_command(message.twin_id, each) for each in message.commands),
             partial=message.partial,
         )
 

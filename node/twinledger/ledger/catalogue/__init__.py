@@ -12,6 +12,7 @@ from twinledger.ledger.catalogue.admission import ADMISSION
 from twinledger.ledger.catalogue.callers import CALLERS
 from twinledger.ledger.catalogue.client import CLIENT
 from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.catalogue.commands import COMMANDS
 from twinledger.ledger.catalogue.entry import Entry
 from twinledger.ledger.catalogue.governance import GOVERNANCE
 from twinledger.ledger.catalogue.identities import IDENTITIES
@@ -30,6 +31,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Twins": TWINS,
     "Models": MODELS,
     "Series": SERIES,
+    "Commands": COMMANDS,
     "Identities": IDENTITIES,
     "Governance": GOVERNANCE,
     "Recovery": RECOVERY,
@@ -45,6 +47,6 @@ CATALOGUE: dict[Code, Entry] = {
 }
 
 REJECTIONS: frozenset[Code] = frozenset(
-    [*TRANSACTION, *TWINS, *MODELS, *SERIES, *IDENTITIES, *GOVERNANCE]
+    [*TRANSACTION, *TWINS, *MODELS, *SERIES, *COMMANDS, *IDENTITIES, *GOVERNANCE]
 )
 """The codes with which execution refuses a transaction because of its content."""

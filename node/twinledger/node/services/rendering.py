@@ -14,6 +14,7 @@ from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.node.services.visibility import sees_detail
 from twinledger.storage.chain.reader import StoredBlock
+from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
 from twinledger.v1 import (
@@ -112,6 +113,7 @@ def twin_message(
     properties: Iterable[Property] = (),
     relationships: Iterable[Relationship] = (),
     series: Iterable[Series] = (),
+    commands: Iterable[Command] = (),
 ) -> twin_service_pb2.Twin:
     """Renders a twin."""
     return twin_service_pb2.Twin(
@@ -148,6 +150,22 @@ def twin_message(
             )
             for item in series
         ],
+        commands=map(_command_message, commands),
+    )
+
+
+def _command_message(command: Command) -> twin_service_pb2.Command:
+    return twin_service_pb2.Command(
+        number=command.number,
+        name=command.name,
+        value=to_wire(command.value),
+        sender=command.sender,
+        deadline_us=command.deadline_us,
+        device=command.device or "",
+        answered=command.answered,
+        result=to_wire(command.result),
+        error=command.error or "",
+        origin=origin_message(command.origin),
     )
 
 

@@ -33,6 +33,7 @@ from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import Access, Ground
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
+from twinledger.twins.commands import commands
 from twinledger.twins.range_totals import combined, covering_keys, of_periods
 from twinledger.twins.reading import load_twin, properties, relationships, series
 from twinledger.twins.records import TwinRecord
@@ -257,12 +258,10 @@ def _visible_twin(visibility: Visibility, leaves: SortedState, twin: TwinRecord)
     )
     recorded = series(leaves, twin.twin_id)
     readable = [each for each in recorded if visibility.reads_series(twin.twin_id, each.name)]
-    message = twin_message(twin, seen, related, readable)
-    message.partial = (len(seen), len(related), len(readable)) != (
-        len(every),
-        len(edges),
-        len(recorded),
-    )
+    requests = commands(visibility.state, twin.twin_id)
+    visible = (seen, related, readable, visibility.commands(twin.twin_id, requests))
+    message = twin_message(twin, *visible)
+    message.partial = sum(map(len, visible)) < sum(map(len, (every, edges, recorded, requests)))
     return message
 
 

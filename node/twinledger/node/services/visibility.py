@@ -17,12 +17,13 @@ from twinledger.node.calls.authentication import Caller
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, subjects_of
+from twinledger.twins.commands import Command, command_leaf_key
 from twinledger.twins.operations.registry import disclose
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import Property, Relationship, TwinRecord
 from twinledger.twins.state_keys import series_leaf_key
-from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP, SERIES, Readers, StateKind
+from twinledger.twins.state_kinds import COMMAND, PROPERTY, RELATIONSHIP, SERIES, Readers, StateKind
 from twinledger.v1 import twin_service_pb2 as pb
 
 
@@ -111,6 +112,11 @@ class Visibility:
     def reads_series(self, twin_id: TwinId, series: str) -> bool:
         """Returns whether the caller may read one series of a twin."""
         return self.reads_kind(SERIES, twin_id, series_leaf_key(series))
+
+    def commands(self, twin_id: TwinId, every: Iterable[Command]) -> list[Command]:
+        """Returns those of a twin's requests that the caller may read."""
+        reads = partial(self.reads_kind, COMMAND, twin_id)
+        return [item for item in every if reads(command_leaf_key(item.name, item.number))]
 
     def update(self, update: pb.TwinUpdate) -> pb.TwinUpdate:
         """Returns an update as the caller may read it."""

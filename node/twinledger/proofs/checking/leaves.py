@@ -10,6 +10,7 @@ from twinledger.ledger.json_form import value_to_json
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import DisclosedLeaf
 from twinledger.twins import state_kinds
+from twinledger.twins.commands import name_and_number
 from twinledger.twins.records import Origin
 from twinledger.twins.tree import TwinLeaf
 
@@ -41,7 +42,7 @@ def leaf_json(leaf: DisclosedLeaf) -> dict[str, Any]:
     }
 
 
-def _naming(leaf_key: bytes) -> dict[str, str]:
+def _naming(leaf_key: bytes) -> dict[str, Any]:
     kind = state_kinds.twin_leaf_kind(leaf_key, Code.PROOF_PROPERTY)
     key = leaf_key.decode("ascii", "backslashreplace")
     first, _, rest = key.partition("/")
@@ -52,6 +53,9 @@ def _naming(leaf_key: bytes) -> dict[str, str]:
         return {"name": name, "target": target}
     if kind is state_kinds.SERIES:
         return {"name": rest}
+    if kind is state_kinds.COMMAND:
+        with errors_as(Code.PROOF_PROPERTY):
+            return dict(zip(("name", "number"), name_and_number(rest), strict=True))
     return {"key": key}
 
 

@@ -8,9 +8,16 @@ from typing import Any, Final, NamedTuple
 from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.names import Section
-from twinledger.proofs.wording.operations import complete, link_phrase, property_phrase
+from twinledger.proofs.wording.operations import (
+    answer_phrase,
+    complete,
+    link_phrase,
+    property_phrase,
+    request_phrase,
+)
 from twinledger.proofs.wording.phrases import listing, moment, name, plural, value
 from twinledger.twins import state_kinds
+from twinledger.twins.commands import name_and_number
 
 
 class LeafWords(NamedTuple):
@@ -74,10 +81,23 @@ def _no_series(twin_id: str, key: str) -> str:
     return f"no samples of {name(twin_id)}'s {name(key.partition('/')[2])}"
 
 
+def _command(twin_id: str, leaf: dict[str, Any]) -> str:
+    request = request_phrase(twin_id, leaf["name"], leaf["number"])
+    if not leaf["answered"]:
+        return f"{request}, with no answer (one was due before {moment(leaf['deadline_us'])})"
+    return f"{request}, answered {answer_phrase(value_from_json(leaf['result']), leaf['error'])}"
+
+
+def _no_command(twin_id: str, key: str) -> str:
+    request = request_phrase(twin_id, *name_and_number(key.partition("/")[2]))
+    return f"no {request} (a twin keeps only its newest requests)"
+
+
 LEAF_WORDS: Final = {
     "property": LeafWords(_property, _no_property, counts_zero=True),
     "relationship": LeafWords(_link, _no_link, counts_zero=True),
     "series": LeafWords(_series, _no_series),
+    "command": LeafWords(_command, _no_command),
 }
 """The words for each kind, by its `TwinLeafKind.name`."""
 

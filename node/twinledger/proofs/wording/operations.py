@@ -9,7 +9,7 @@ from typing import Any, Final, TypeAlias
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.operations.kind import optional
 from twinledger.ledger import json_form, values
-from twinledger.ledger.canonical import MAX_DEPTH
+from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
@@ -23,6 +23,7 @@ class Verb(Enum):
 
     ADD = "added"
     ADMIT = "admitted"
+    ANSWER = "answered"
     CAST = "cast"
     CHANGE = "changed"
     CREATE = "created"
@@ -38,6 +39,7 @@ class Verb(Enum):
     REQUIRE = "required"
     RETIRE = "retired"
     REVOKE = "revoked"
+    SEND = "sent"
     SET = "set"
     SUBMIT = "submitted"
     TRANSFER = "transferred"
@@ -74,6 +76,18 @@ def property_phrase(twin_id: str, path: str, *, desired: bool) -> str:
 def link_phrase(source_id: str, relationship: str, target_id: str) -> str:
     """Returns `link (feeds) from pump-7 to tank-1`."""
     return f"link ({name(relationship)}) from {name(source_id)} to {name(target_id)}"
+
+
+def request_phrase(twin_id: str, command: str, number: int) -> str:
+    """Returns `request 12 (reboot) to pump-7`."""
+    return f"request {number} ({name(command)}) to {name(twin_id)}"
+
+
+def answer_phrase(result: CanonicalValue, error: str) -> str:
+    """Returns the words that follow `answered`: `as done`, or `as failed, saying "jammed"`."""
+    if error:
+        return f"as failed, saying {value(error)}"
+    return "as done" if result is None else f"as done, with the result {value(result)}"
 
 
 def _read(operation: operation_pb2.Operation) -> tuple[Any, Actions]:
@@ -163,6 +177,28 @@ def _samples(twin_id: str, series: str, times_us: list[int]) -> str:
     dates = first if first == last else f"from {first} to {last}"
     count = plural(len(times_us), "sample", "samples")
     return f"{count} of {name(twin_id)}'s {name(series)} (dated {dates})"
+
+
+def _send(message: operation_pb2.SendCommand) -> Actions:
+    content = _optional_value(message, "value")
+    given = "" if content is None else f" with the value {value(content)}"
+    device = f" by {name(message.device)}" if message.device else ""
+    due = f"to be answered{device} before {moment(message.deadline_us)}"
+    command = f"the command {name(message.name)}{given}"
+    return [(Verb.SEND, f"{command} to {name(message.twin_id)} ({due})")]
+
+
+def _answer(message: operation_pb2.AnswerCommand) -> Actions:
+    if message.HasField("error") and not message.error:
+        raise LedgerError(Code.BAD_COMMAND)
+    request = request_phrase(message.twin_id, message.name, message.number)
+    answer = answer_phrase(_optional_value(message, "result"), message.error)
+    return [(Verb.ANSWER, f"{request} {answer}")]
+
+
+def _optional_value(message: Any, field: str) -> CanonicalValue:
+    content = optional(message, field)
+    return None if content is None else values.from_wire(content, _ANY_DEPTH)
 
 
 # Policies.
@@ -310,6 +346,8 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "relate": lambda message: [(Verb.ADD, f"a {_link(message)}")],
     "unrelate": lambda message: [(Verb.REMOVE, f"the {_link(message)}")],
     "record": _record,
+    "send_command": _send,
+    "answer_command": _answer,
     "retire_twin": _retire,
     "migrate_twin": _migrate,
     "transfer_twin": _transfer,

@@ -99,13 +99,17 @@ class Guard(NamedTuple):
         return f"{who} no {(permission.name or '').lower()} permission for {self.part(path)}"
 
 
+def has_keeper(context: Context, member: MemberName) -> bool:
+    """Returns whether some author is an admin or operator of a member."""
+    return any(each.role in KEEPERS and each.member == member for each in context.authors)
+
+
 def require_keeper(context: Context, member: MemberName, action: str) -> None:
     """Checks that some author may create a member's twins or accept twins for it.
 
     Raises:
         LedgerError: ACCESS_DENIED, which names the `action`.
     """
-    signed = any(each.role in KEEPERS and each.member == member for each in context.authors)
-    if not (signed or context.replayed):
+    if not (has_keeper(context, member) or context.replayed):
         detail = f"{action} needs the signature of an admin or operator of {member}"
         raise LedgerError(Code.ACCESS_DENIED, detail)

@@ -30,6 +30,7 @@ from twinledger.twins.access_rules import (
     read_sign_off,
 )
 from twinledger.twins.change import store_update
+from twinledger.twins.commands import drop_commands
 from twinledger.twins.operations.guard import Guard, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.policy import RULE_BYTES, Policy, store_policy
@@ -214,6 +215,7 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     if operation.new_owner == twin.owner:
         raise LedgerError(Code.ALREADY_OWNER, f"{twin.twin_id} belongs to {twin.owner}")
     require_keeper(context, operation.new_owner, f"accepting {twin.twin_id}")
+    drop_commands(state, twin.twin_id)  # or the new owner's devices would obey the former owner
     handed = replace(twin, owner=operation.new_owner)
     return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
 
@@ -296,7 +298,7 @@ KINDS: Final = (
         message=operation_pb2.TransferTwin,
         read=_read_transfer,
         apply=transfer,
-        work=200,
+        work=1_000,
         disclose=disclose_whole,
     ),
 )

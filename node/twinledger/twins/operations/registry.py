@@ -14,6 +14,7 @@ from twinledger.consortium.operations.kind import OperationKind, optional
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.twins.operations import (
+    commands,
     lifecycle,
     migration,
     models,
@@ -60,6 +61,7 @@ KINDS: Final = register(
         *relationships.KINDS,
         *policy.KINDS,
         *telemetry.KINDS,
+        *commands.KINDS,
     ],
     consortium_kinds=[
         *identities.KINDS,

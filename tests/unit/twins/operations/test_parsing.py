@@ -27,10 +27,12 @@ from tests.unit.ledger.wire import (
 from tests.unit.twins.models.build import enum, model, prop
 from twinledger.client.operations import (
     admit_identity,
+    answer_command,
     propose,
     register_model,
     replace_node,
     rotate_key,
+    send_command,
     update_node,
     vote,
     withdraw,
@@ -217,6 +219,15 @@ BAD: dict[str, tuple[wire.Operation, Code]] = {
     "no role": (with_role(0), Code.BAD_ROLE),
     "an unknown role": (with_role(5), Code.BAD_ROLE),
     "revoking nobody": (revoke(""), Code.BAD_IDENTITY),
+    "a command without a name": (send_command("a", "", deadline=1), Code.BAD_PATH),
+    "a command for half a name": (
+        send_command("a", "x", deadline=1, device="d"),
+        Code.BAD_IDENTITY,
+    ),
+    "a large request": (send_command("a", "x", "x" * 8_188, deadline=1), Code.BAD_COMMAND),
+    "a large result": (answer_command("a", "x", 1, "x" * 8_188), Code.BAD_COMMAND),
+    "a large error": (answer_command("a", "x", 1, error="x" * 8_188), Code.BAD_COMMAND),
+    "an error without a text": (answer_command("a", "x", 1, error=""), Code.BAD_COMMAND),
     "a subject that is no word": (put_rule("a", "nobody", READ), Code.BAD_SUBJECT),
     "a subject without a name": (put_rule("a", "member:", READ), Code.BAD_SUBJECT),
     "a subject of no role": (put_rule("a", "member:maker:owner", READ), Code.BAD_SUBJECT),

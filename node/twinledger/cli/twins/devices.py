@@ -1,0 +1,192 @@
+"""The `twinledger twin` commands that send requests to devices, list them and answer them."""
+
+from contextlib import aclosing
+from pathlib import Path
+
+import click
+
+from twinledger.cli.shell.arguments import seconds_of, value_of
+from twinledger.cli.shell.connection import (
+    Connection,
+    also_sign_option,
+    authors_of,
+    connection_options,
+)
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import full_option, json_option
+from twinledger.cli.shell.output import print_json, print_json_line, print_table, time_text
+from twinledger.cli.shell.rendering import value_text
+from twinledger.cli.twins.writing import submits
+from twinledger.client import (
+    Command,
+    CommandOutcome,
+    CommandStatus,
+    Ledger,
+    Operation,
+    Twin,
+    operations,
+)
+
+_TWIN = click.argument("twin_id", metavar="ID")
+_NAME = click.argument("name")
+_VALUE = click.argument("value", default="null", metavar="[VALUE]")
+
+
+@click.command(
+    "command",
+    cls=ExampledCommand,
+    example="""
+twinledger twin command pump-7 reboot --wait --devnet D
+twinledger twin command pump-7 motor/start 1450 --within 5m --device utility/gateway-1 --devnet D
+""",
+)
+@_TWIN
+@_NAME
+@_VALUE
+@click.option(
+    "--within",
+    default="30s",
+    show_default=True,
+    callback=seconds_of,
+    metavar="DURATION",
+    help="How long a device has to answer, such as 30s, 5m or 2h; a day at most.",
+)
+@click.option("--device", default="", metavar="IDENTITY", help="The one device that may answer.")
+@click.option(
+    "--wait",
+    is_flag=True,
+    help="Wait for the answer; exit with 1 if it is an error, or none comes.",
+)
+@also_sign_option
+@full_option
+@json_option
+@connection_options
+def send_command(
+    twin_id: str,
+    name: str,
+    value: str,
+    within: int,
+    device: str,
+    wait: bool,
+    also: tuple[Path, ...],
+    full: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Asks a twin's devices to do something, such as reboot, with a VALUE if it needs one."""
+    content, authors = value_of(value), authors_of(connection, also)
+
+    async def work(ledger: Ledger) -> CommandOutcome:
+        sent = await ledger.twins.command(
+            twin_id,
+            name,
+            content,
+            within_seconds=within,
+            device=device,
+            wait=False,
+            authors=authors,
+        )
+        if not as_json:
+            click.echo(f"Sent {name} to {twin_id} as request {sent.number}.")
+        return await ledger.twins.outcome(twin_id, sent.number) if wait else sent
+
+    outcome = connection.run(work)
+    if as_json:
+        print_json(outcome)
+    elif wait:
+        click.echo(_outcome_text(outcome, full))
+    if outcome.status in (CommandStatus.FAILED, CommandStatus.EXPIRED):
+        raise click.exceptions.Exit(1)
+
+
+def _outcome_text(outcome: CommandOutcome, full: bool) -> str:
+    if outcome.status is CommandStatus.EXPIRED:
+        return "Expired: no device answered in time. One may have acted without answering."
+    return f"{','.join(outcome.answered_by)} answered: {_answer_text(outcome, full)}"
+
+
+def _answer_text(answer: Command | CommandOutcome, full: bool) -> str:
+    """Returns `done`, `done, 12.5` or `failed, "jammed"`."""
+    if answer.error is not None:
+        return f"failed, {value_text(answer.error, full=full)}"
+    return "done" if answer.result is None else f"done, {value_text(answer.result, full=full)}"
+
+
+@click.command(
+    "commands",
+    cls=ExampledCommand,
+    example="""
+twinledger twin commands pump-7 --devnet D
+twinledger twin commands pump-7 --follow --json --profile device.toml
+""",
+)
+@_TWIN
+@click.option("--follow", is_flag=True, help="Also show new requests as they come, until Ctrl-C.")
+@full_option
+@json_option
+@connection_options
+def list_commands(
+    twin_id: str, follow: bool, full: bool, as_json: bool, connection: Connection
+) -> None:
+    """Shows a device the requests that wait for its answer, oldest first.
+
+    Requests that name another device are left out. With --json it prints one object a line.
+    """
+
+    async def work(ledger: Ledger) -> int:
+        count = 0
+        async with aclosing(ledger.twins.commands(twin_id, follow=follow)) as requests:
+            async for request in requests:
+                count += 1
+                if as_json:
+                    print_json_line(request)
+                else:
+                    click.echo(_request_text(request, full))
+        return count
+
+    if not connection.run(work) and not as_json:
+        click.echo(f"No request to {twin_id} waits for an answer of this identity.")
+
+
+def _request_text(request: Command, full: bool) -> str:
+    value = "" if request.value is None else f" {value_text(request.value, full=full)}"
+    due = f"answer before {time_text(request.deadline_us)}"
+    return f"request {request.number}  {request.name}{value}  from {request.sender}  {due}"
+
+
+@click.command(
+    cls=ExampledCommand,
+    example="""
+twinledger twin answer pump-7 reboot 12 --profile device.toml
+twinledger twin answer pump-7 motor/start 13 --error jammed --profile device.toml
+""",
+)
+@_TWIN
+@_NAME
+@click.argument("number", type=click.IntRange(1))
+@_VALUE
+@click.option("--error", metavar="TEXT", help="Answer that it failed, and why.")
+@also_sign_option
+@submits
+def answer(twin_id: str, name: str, number: int, value: str, error: str | None) -> Operation:
+    """Answers a request as a device: it is done, with a VALUE if it has a result, or it failed."""
+    return operations.answer_command(twin_id, name, number, value_of(value), error=error)
+
+
+def print_requests(twin: Twin, full: bool) -> None:
+    """Prints the table of a twin's newest requests, if it has any."""
+    rows = [
+        (
+            each.number,
+            each.name,
+            None if each.value is None else value_text(each.value, full=full),
+            each.sender,
+            each.device,
+            time_text(each.deadline_us),
+            _answer_text(each, full) if each.answered else "none",
+        )
+        for each in twin.commands
+    ]
+    if rows:
+        click.echo()
+        print_table(("REQUEST", "COMMAND", "VALUE", "FROM", "FOR", "DEADLINE", "ANSWER"), rows)

@@ -1,0 +1,148 @@
+"""Waits for the answer to a command, and follows a twin's open requests.
+
+Both believe only the twin's state, which proves that no request is missing. A watch does not prove
+that, so it merely tells them when to read the state again.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any, Final
+
+from twinledger.client import operations
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.streams import after_block
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import Twin
+from twinledger.client.sending.sender import Sender
+from twinledger.client.wire import PropertyValue
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.twins.commands import Command
+
+REREAD_SECONDS: Final = 10.0
+"""The longest time between two reads, and so the longest delay by a watch that omits updates."""
+
+_RELEVANT: Final = (None, "send_command", "answer_command", "retire_twin", "transfer_twin")
+"""The kinds of updates that change requests. None is a withheld one, which may be of any kind."""
+
+
+class CommandStatus(StrEnum):
+    """What became of a request."""
+
+    SENT = "SENT"
+    """It is on the ledger, and the call did not wait for more."""
+    ANSWERED = "ANSWERED"
+    """A device answered that it succeeded."""
+    FAILED = "FAILED"
+    """A device answered with an error."""
+    EXPIRED = "EXPIRED"
+    """Block time reached its deadline without an answer. A device may have acted nevertheless."""
+
+
+@dataclass(frozen=True, slots=True)
+class CommandOutcome:
+    """What became of a request.
+
+    Attributes:
+        status: Whether it was answered, failed or expired.
+        number: The request's number.
+        result: The answer's value; None if there is none.
+        error: The device's text if it failed, else None.
+        answered_by: The authors of the answer; empty if there is none.
+    """
+
+    status: CommandStatus
+    number: int
+    result: PropertyValue = None
+    error: str | None = None
+    answered_by: tuple[str, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the result keeps its type."""
+        return record_to_json(self, result=value_to_json(self.result))
+
+
+async def open_requests(
+    session: Session, reads: Reads, twin_id: str, *, follow: bool
+) -> AsyncGenerator[Command, None]:
+    """Yields each open request once, unless it names another device."""
+    own_name = session.identity.name if session.identity else None
+    yielded: dict[int, int] = {}  # deadlines by number
+    while True:
+        # Read again after each request: while the caller worked, others may have been answered.
+        twin = await reads.twin_with_commands(twin_id)
+        _require_active(twin)
+        now_us = session.time.now_us
+        yielded = {number: until for number, until in yielded.items() if until > now_us}
+        for each in twin.commands:
+            is_open = not each.answered and each.deadline_us > now_us
+            if is_open and each.device in (None, own_name) and each.number not in yielded:
+                yielded[each.number] = each.deadline_us
+                yield each
+                break
+        else:
+            if not follow:
+                return
+            await _until_changed(reads, twin, REREAD_SECONDS)
+
+
+async def outcome(
+    session: Session, sender: Sender, reads: Reads, twin_id: str, number: int
+) -> CommandOutcome:
+    """Waits until a request is answered, or until a block at its deadline has it unanswered."""
+    while True:
+        head = await reads.head(None)
+        twin = await reads.twin_with_commands(twin_id)
+        request = _request(twin, number)
+        if request.answered:
+            status = CommandStatus.ANSWERED if request.error is None else CommandStatus.FAILED
+            authors = request.origin.authors
+            return CommandOutcome(status, number, request.result, request.error, authors)
+        if twin.height >= head.header.height and head.header.time_us >= request.deadline_us:
+            return CommandOutcome(CommandStatus.EXPIRED, number)
+        _require_active(twin)
+        left_us = request.deadline_us - session.time.now_us
+        if left_us <= 0:
+            left_us = request.deadline_us - await _cause_block(sender, request)
+        if left_us > 0:
+            await _until_changed(reads, twin, min(left_us / 1e6, REREAD_SECONDS))
+
+
+def _request(twin: Twin, number: int) -> Command:
+    for each in twin.commands:
+        if each.number == number:
+            return each
+    hidden = ", or this identity may not read it" if twin.partial else ""
+    raise LedgerError(Code.COMMAND_NOT_FOUND, f"request {number} of {twin.id}{hidden}")
+
+
+def _require_active(twin: Twin) -> None:
+    if twin.retired:
+        raise LedgerError(Code.TWIN_RETIRED, f"{twin.id}; no request to it can be answered")
+
+
+async def _cause_block(sender: Sender, request: Command) -> int:
+    """Returns the time of a new block: on an idle ledger, block time stands still.
+
+    The transaction answers request 0, which never exists, so it is rejected and changes nothing.
+    """
+    operation = operations.answer_command(request.twin_id, request.name, 0)
+    try:
+        receipt = await sender.commit(operation, None)
+    except Rejected as rejected:
+        receipt = rejected.receipt
+    return receipt.block_time_us
+
+
+async def _until_changed(reads: Reads, twin: Twin, seconds: float) -> None:
+    """Returns when a twin's requests may have changed, or after `seconds`."""
+    with suppress(TimeoutError):
+        updates = reads.watch([twin.id], "", after_block(twin.height))
+        async with aclosing(updates), asyncio.timeout(seconds):
+            async for update in updates:
+                if update.kind in _RELEVANT:
+                    return

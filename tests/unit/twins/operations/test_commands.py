@@ -1,0 +1,175 @@
+"""Requests and answers, as both implementations of the ledger execute them."""
+
+import pytest
+
+from tests.unit.execution.chain import MAKER, SECOND_US, UTILITY, Chain, signer
+from tests.unit.execution.test_second_implementation import Both
+from tests.unit.ledger.wire import admit, create, put_rule, put_sign_off, retire, revoke, transfer
+from twinledger.client import Operation, Value
+from twinledger.client.operations import answer_command, send_command
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.roles import Role
+from twinledger.ledger.transaction import Signer
+from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.commands import Command, commands
+from twinledger.twins.operations.commands import KEPT_MAX
+
+DEVICE, OTHER_DEVICE = signer("utility/device"), signer("utility/other")
+FOREIGN_DEVICE = signer("maker/device")
+OPERATORS = [signer(f"utility/op{number}") for number in range(2)]
+GUESTS = [signer(f"maker/op{number}") for number in range(3)]
+
+
+@pytest.fixture
+def chain() -> Chain:
+    chain = Both()
+    roles = {Role.DEVICE: [DEVICE, OTHER_DEVICE, FOREIGN_DEVICE], Role.OPERATOR: OPERATORS + GUESTS}
+    admits = [
+        admit(who.identity, who.key.public_key, role) for role in roles for who in roles[role]
+    ]
+    assert chain.submit(*admits, create("pump"), by=[UTILITY, MAKER]).committed
+    return chain
+
+
+def request(chain: Chain, value: Value = None, *, seconds: int = 1, device: str = "") -> Operation:
+    deadline_us = chain.now_us + seconds * SECOND_US
+    return send_command("pump", "reboot", value, deadline=deadline_us, device=device)
+
+
+def sent(chain: Chain, operation: Operation) -> int:
+    (event,) = chain.submit(operation).events
+    return event.version
+
+
+def answered(chain: Chain, number: int, *by: Signer) -> str:
+    return chain.outcome(answer_command("pump", "reboot", number), by=by or [DEVICE])
+
+
+def kept(chain: Chain) -> tuple[Command, ...]:
+    return commands(chain.state, TwinId("pump"))
+
+
+def test_a_request_is_numbered_by_the_version_that_it_made_and_keeps_its_answer(chain: Chain):
+    (asked,) = chain.submit(request(chain, {"delay": 5})).events
+    (done,) = chain.submit(answer_command("pump", "reboot", 2, [1.5]), by=[DEVICE]).events
+    assert (asked.kind, asked.version) == ("COMMAND_SENT", 2)
+    assert (done.kind, done.version) == ("COMMAND_ANSWERED", 3)
+    (command,) = kept(chain)
+    assert (command.number, command.value, command.sender) == (2, {"delay": 5}, UTILITY.identity)
+    assert (command.answered, command.result, command.error) == (True, [1.5], None)
+    assert command.origin.authors == (DEVICE.identity,)
+
+
+def test_the_owners_admins_and_operators_send_and_others_need_a_grant(chain: Chain):
+    def outcomes() -> list[str]:
+        return [chain.outcome(request(chain), by=[who]) for who in (OPERATORS[0], DEVICE, MAKER)]
+
+    assert outcomes() == ["COMMITTED", "ACCESS_DENIED", "ACCESS_DENIED"]
+    chain.submit(put_rule("pump", "member:maker", Permission.COMMAND, path="command/reboot"))
+    assert outcomes() == ["COMMITTED", "ACCESS_DENIED", "COMMITTED"]
+    other = send_command("pump", "open", deadline=chain.now_us + 1)
+    assert chain.outcome(other, by=[MAKER]) == "ACCESS_DENIED"
+
+
+def test_a_sign_off_guards_sending_and_not_answering(chain: Chain):
+    chain.submit(put_sign_off("pump", 1, ["member:maker"], Permission.COMMAND, path="command"))
+    assert chain.outcome(request(chain)) == "SIGN_OFF_MISSING"
+    assert chain.outcome(request(chain), by=[UTILITY, MAKER]) == "COMMITTED"
+    assert answered(chain, 3) == "COMMITTED"
+
+
+@pytest.mark.parametrize(
+    ("ahead_us", "outcome"),
+    [
+        (0, "DEADLINE_PASSED"),
+        (1, "COMMITTED"),
+        (DAY_US, "COMMITTED"),
+        (DAY_US + 1, "DEADLINE_TOO_FAR"),
+    ],
+)
+def test_a_deadline_lies_within_the_next_day(chain: Chain, ahead_us: int, outcome: str):
+    assert chain.outcome(send_command("pump", "x", deadline=chain.now_us + ahead_us)) == outcome
+
+
+def test_a_request_is_answered_once_and_before_its_deadline(chain: Chain):
+    first, second = sent(chain, request(chain)), sent(chain, request(chain))
+    chain.append(time_us=chain.now_us + SECOND_US - 1)
+    assert answered(chain, first) == "COMMITTED"
+    assert answered(chain, first, OTHER_DEVICE) == "COMMAND_ANSWERED"
+    chain.append(time_us=chain.now_us + 1)
+    assert answered(chain, first) == "COMMAND_ANSWERED"
+    assert answered(chain, second) == "COMMAND_EXPIRED"
+
+
+def test_an_answer_names_a_request_by_both_name_and_number(chain: Chain):
+    number = sent(chain, request(chain))
+    assert answered(chain, number + 1) == "COMMAND_NOT_FOUND"
+    assert chain.outcome(answer_command("pump", "open", number), by=[DEVICE]) == "COMMAND_NOT_FOUND"
+
+
+def test_one_author_must_be_both_a_device_and_allowed_to_write(chain: Chain):
+    number = sent(chain, request(chain))
+    assert answered(chain, number, UTILITY) == "WRONG_DEVICE"
+    assert answered(chain, number, FOREIGN_DEVICE) == "ACCESS_DENIED"
+    assert answered(chain, number, UTILITY, FOREIGN_DEVICE) == "WRONG_DEVICE"
+    chain.submit(put_rule("pump", "member:maker", Permission.WRITE, path="command/reboot"))
+    assert answered(chain, number, FOREIGN_DEVICE) == "COMMITTED"
+
+
+def test_a_request_that_names_a_device_is_answered_by_no_other(chain: Chain):
+    number = sent(chain, request(chain, device=DEVICE.identity))
+    assert answered(chain, number, OTHER_DEVICE) == "WRONG_DEVICE"
+    assert DEVICE.identity in chain.newest.refusals[0].detail
+    chain.submit(
+        put_rule("pump", "everyone", Permission.READ, path="command", effect=Effect.REVOKE)
+    )
+    assert answered(chain, number, OTHER_DEVICE) == "WRONG_DEVICE"
+    assert DEVICE.identity not in chain.newest.refusals[0].detail
+    assert answered(chain, number) == "COMMITTED"
+
+
+def test_a_request_cannot_name_an_identity_that_could_never_answer(chain: Chain):
+    chain.submit(revoke(OTHER_DEVICE.identity))
+    for name in ("utility/misspelt", OTHER_DEVICE.identity, OPERATORS[0].identity):
+        assert chain.outcome(request(chain, device=name)) == "WRONG_DEVICE"
+
+
+def test_neither_one_sender_nor_all_guests_can_crowd_out_the_owner(chain: Chain):
+    def taken(who: Signer) -> int:
+        receipts = chain.append(*[chain.sign(request(chain), by=[who]) for _ in range(9)])
+        assert receipts[-1].outcome == "TOO_MANY_COMMANDS"
+        return sum(each.committed for each in receipts)
+
+    chain.submit(put_rule("pump", "member:maker", Permission.COMMAND))
+    assert [taken(who) for who in (*GUESTS, *OPERATORS, UTILITY)] == [8, 8, 0, 8, 8, 0]
+    assert answered(chain, kept(chain)[0].number) == "COMMITTED"
+    assert taken(UTILITY) == 1
+
+
+def test_requests_that_nobody_answers_neither_pile_up_nor_push_out_open_ones(chain: Chain):
+    def flood(rounds: int) -> None:
+        for _ in range(rounds):
+            assert chain.submit(*[request(chain)] * 7).committed
+            chain.append(time_us=chain.now_us + SECOND_US)
+
+    oldest = sent(chain, request(chain, seconds=1_000))
+    flood(8)
+    assert len(kept(chain)) == KEPT_MAX
+    assert answered(chain, oldest) == "COMMITTED"
+    flood(1)
+    assert kept(chain)[0].number == oldest  # it closed later than those that were dropped
+    assert answered(chain, oldest + 1) == "COMMAND_NOT_FOUND"
+
+
+def test_a_retired_twin_takes_neither_requests_nor_answers(chain: Chain):
+    number = sent(chain, request(chain))
+    chain.submit(retire("pump"))
+    assert (chain.outcome(request(chain)), answered(chain, number)) == ("TWIN_RETIRED",) * 2
+
+
+def test_a_transfer_drops_the_former_owners_requests_for_good(chain: Chain):
+    number = sent(chain, request(chain))
+    chain.submit(transfer("pump", "maker"), by=[UTILITY, MAKER])
+    assert list(chain.state.scan(b"command")) == []
+    assert answered(chain, number, FOREIGN_DEVICE) == "COMMAND_NOT_FOUND"
