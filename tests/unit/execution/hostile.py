@@ -20,6 +20,7 @@ from tests.unit.consortium.recovery.drafting import fresh, recovery, statement
 from tests.unit.execution.chain import START_US, Chain, identities, member, signer
 from tests.unit.ledger.wire import (
     admit,
+    batch,
     create,
     delete,
     delete_rule,
@@ -28,6 +29,7 @@ from tests.unit.ledger.wire import (
     migrate,
     put_rule,
     put_sign_off,
+    record,
     relate,
     retire,
     revoke,
@@ -485,6 +487,7 @@ class Hostile:
                 lambda: create(twin_id, set_(path, number)),
                 lambda: update(twin_id, set_(path, number), delete("x")),
                 lambda: update(twin_id, increment(path, number)),
+                lambda: record(twin_id, batch(path, [START_US, START_US + 1], [number] * 2)),
                 lambda: relate(twin_id, "feeds", other),
                 lambda: unrelate(twin_id, "feeds", other),
                 lambda: register_model(model(model_id, prop(path, "double"))),

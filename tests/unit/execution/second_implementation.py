@@ -13,6 +13,7 @@ from calendar import monthrange
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 from math import isfinite
+from time import gmtime, strftime
 from typing import Any, Final, NamedTuple
 
 from google.protobuf.message import DecodeError, Message
@@ -144,7 +145,7 @@ def subtree_root(leaves: dict[bytes, bytes], depth: int = 0) -> bytes:
     return domain("state-node", b"".join(subtree_root(half, depth + 1) for half in halves))
 
 
-TWINS_OWN: Final = ("property/", "command/", "relationship/")
+TWINS_OWN: Final = ("property/", "command/", "relationship/", "telemetry/")
 
 
 def state_root(state: State) -> bytes:
@@ -360,6 +361,7 @@ WORK: Final = {
     "unrelate": 170,
     "retire_twin": 120,
     "migrate_twin": 2500,
+    "record": 110,
     "put_access_rule": 320,
     "delete_access_rule": 320,
     "put_sign_off": 320,
@@ -423,6 +425,10 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
             work += 60 * len(m.relationships) + m.value_bytes
         for change in getattr(m, "changes", ()):
             work += 10 + n * (5 * len(change.path.split("/")) + 10)
+        for batch in m.batches if kind == "record" else ():
+            work += 500 + n * (10 + 5 * len(batch.series.split("/")))
+            work += 2 * len(batch.doubles) + 6 * len(batch.ints)
+            work += sum(8 + len(encode(value_of(each))) for each in batch.values)
         if (kind == "admit_identity" and m.role == 1) or (
             kind == "rotate_key" and m.HasField("endorsement")
         ):
@@ -517,6 +523,24 @@ def is_command(m: Any, field: str, limits: dict[str, int], depth: int) -> bool:
     )
 
 
+def is_batch(m: Any, limits: dict[str, int]) -> bool:
+    times, columns = list(m.times_us), [each for each in (m.doubles, m.ints, m.values) if each]
+    return (
+        matches(f"{SEGMENT}(/{SEGMENT}){{0,{limits['max_path_depth'] - 1}}}", m.series)
+        and [len(each) for each in columns] == [len(times)]
+        and times == sorted(times)
+        and len({time // 3_600_000_000 for time in times}) == 1
+        and 0 <= times[0] < 253_402_300_800_000_000
+        and all(-1e280 <= each <= 1e280 for each in m.doubles)
+        and all(
+            is_value(each, limits["max_value_depth"])
+            and each.WhichOneof("kind") not in NUMBERS
+            and len(encode(value_of(each))) <= 1024
+            for each in m.values
+        )
+    )
+
+
 def is_policy_path(path: str, depth: int = 16) -> bool:
     of_property = f"(reported|desired|telemetry|command)(/{SEGMENT}){{0,{depth}}}"
     return matches(f"|{of_property}|relationship(/{RELATIONSHIP}(/{TWIN})?)?", path)
@@ -605,6 +629,7 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
         is_command(m, "result", limits, 16)
         and (not m.HasField("error") or (m.error and len(encode(m.error)) <= 8192))
     ),
+    "record": lambda m, limits: m.batches and all(is_batch(each, limits) for each in m.batches),
     "retire_twin": lambda m, _: m.successor_id != m.twin_id,
     "put_access_rule": lambda m, limits: (
         is_policy_path(m.rule.path, limits["max_path_depth"])
@@ -1132,6 +1157,10 @@ def sum_of(stored: Any, amount: Any) -> Any:
     return total
 
 
+def as_double_if_equal(value: Any) -> Any:
+    return float(value) if type(value) is int and int(float(value)) == value else value
+
+
 def section_of(change: Any) -> str:
     return "desired" if change.section == 2 else "reported"
 
@@ -1544,6 +1573,49 @@ class Transaction:
         answer = {"answered": True, "error": m.error, "result": carried(m, "result")}
         self.put_request(m, m.number, request | answer)
         return self.update(m.twin_id, record, "COMMAND_ANSWERED")
+
+    # "Totals"
+
+    def record(self, m: Any) -> Event:
+        record = self.twin(m, m.twin_id)
+        for batch in m.batches:
+            name, key = f"telemetry/{batch.series}", f"telemetry/{m.twin_id}/{batch.series}"
+            self.need_right(WRITE, m.twin_id, record, name)
+            need(max(batch.times_us) <= self.time_us + 600_000_000)
+            if (series := get(self.state, key)) is None:
+                others = [each for each in self.state if each.startswith(f"telemetry/{m.twin_id}/")]
+                need(len(others) < self.limits["max_properties"])
+                series = {"count": 0, "earliest_us": 2**63, "latest_us": 0, "value": None}
+            follows_double = type(series["value"]) is float
+            values = [*batch.doubles, *batch.ints, *map(value_of, batch.values)]
+            for time, signed in zip(batch.times_us, values, strict=True):
+                stored = as_double_if_equal(signed) if follows_double else signed
+                series["count"] += 1
+                series["earliest_us"] = min(series["earliest_us"], time)
+                if time >= series["latest_us"]:
+                    series |= {"latest_us": time, "value": stored}
+                for form in ("%Y-%m", "%Y-%m-%d", "%Y-%m-%dT%H"):
+                    period = strftime(form, gmtime(time // 1_000_000))
+                    sample = struct.pack(">q", time) + encode(as_double_if_equal(signed))
+                    self.add_sample(
+                        m, f"{batch.series}/{period}", stored, sample if "T" in form else b""
+                    )
+            self.put(key, series | self.origin(m, name))
+        return self.update(m.twin_id, record, "SAMPLES_RECORDED")
+
+    def add_sample(self, m: Any, name: str, stored: Any, sample: bytes) -> None:
+        """Adds to the totals of one period; to its digest too if `sample` has any bytes."""
+        key = f"totals/{m.twin_id}/{name}"
+        version = get(self.state, f"twin/{m.twin_id}")["version"] + 1
+        empty = [b"", 0, 0, None, None, 0.0, version, version, bytes(32)]
+        _, samples, numbers, least, most, total, first, _, digest = get(self.state, key) or empty
+        if type(stored) in (int, float):
+            least = stored if not numbers or stored < least else least
+            most = stored if not numbers or stored > most else most
+            numbers, total = numbers + 1, total + float(stored)
+        digest = domain("sample", digest + sample) if sample else b""
+        salt = self.origin(m, key)["salt"]
+        self.put(key, [salt, samples + 1, numbers, least, most, total, first, version, digest])
 
     # "Policy"
 

@@ -10,12 +10,14 @@ from tests.unit.execution.chain import START_US, UTILITY, Chain, signer
 from tests.unit.execution.steps import steps
 from tests.unit.ledger.wire import (
     admit,
+    batch,
     create,
     delete,
     increment,
     migrate,
     put_rule,
     put_sign_off,
+    record,
     relate,
     retire,
     revoke,
@@ -52,6 +54,12 @@ def relating(size: int) -> Iterator[Operation]:
         yield relate("pump", f"r{number}", "pump")
         if number % 2:
             yield unrelate("pump", f"r{number}", "pump")
+
+
+def recording(size: int) -> Iterator[Operation]:
+    """New series, and ever more samples in one hour."""
+    for number in range(size):
+        yield record("pump", batch(f"s{number}", [1], [1]), batch("t", range(10), [0.5] * 10))
 
 
 def creating(size: int) -> Iterator[Operation]:
@@ -104,6 +112,7 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "properties above and below one another": turning,
     "new properties": setting,
     "relationships": relating,
+    "samples": recording,
     "twins": creating,
     "migrations": migrating,
     "policies": ruling,
@@ -165,6 +174,17 @@ def test_answering_a_large_request_costs_no_more_than_answering_a_small_one():
         return steps(lambda: chain.execute(payload))
 
     assert count([None] * 8_000) == count([])
+
+def test_a_large_last_sample_makes_no_later_batch_dearer():
+    chain = Chain()
+    small, large = batch("small", [9], [[None]]), batch("large", [9], [[None] * 1_000])
+    assert chain.submit(create("pump"), record("pump", small, large)).committed
+
+    def count(series: str) -> int:
+        payload = chain.payload(chain.sign(record("pump", *[batch(series, [1], [1])] * 10)))
+        return steps(lambda: chain.execute(payload))
+
+    assert count("large") < 1.1 * count("small")
 
 
 def test_rules_that_have_expired_cost_little_more_than_those_about_something_else():

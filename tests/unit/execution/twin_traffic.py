@@ -30,6 +30,7 @@ LIMITS: Final = Limits(
 LOWER_LIMITS: Final = {"max_policy_rules": 2, "max_properties": 1, "max_relationships": 1}
 KINDS: Final = (
     *["update_twin"] * 20,
+    *["record"] * 8,
     *["relate"] * 6,
     *["put_access_rule"] * 12,
     *["create_twin"] * 3,
@@ -64,6 +65,16 @@ VALUES: Final[tuple[Any, ...]] = (
 )
 ODD_VALUES: Final[tuple[Any, ...]] = ([[[]]], {"": 1}, {"a": [[]]})
 AMOUNTS: Final[tuple[Any, ...]] = (1, 1, 2**63 - 1, 0.5, -0.0, 2**53, 1e308, "text")
+COLUMNS: Final[dict[str, tuple[Any, ...]]] = {
+    "doubles": (0.0, -0.0, 0.1, 7.0, -1e280, 1e16),
+    "ints": (0, 7, -3, 2**53 + 1, 2**63 - 1),
+    "values": tuple(map(to_wire, (None, True, "on", [1], "x" * 1019))),
+}
+ODD_SAMPLES: Final[dict[str, tuple[Any, ...]]] = {
+    "doubles": (1.1e280, float("inf"), float("nan")),
+    "ints": (-(2**63),),
+    "values": tuple(map(to_wire, (1, 1.5, [[[]]], "x" * 1020))),
+}
 
 
 def populated(chain: Chain) -> Chain:
@@ -133,6 +144,10 @@ class TwinTraffic(Hostile):
         return fields | {"source_id": fields.pop("twin_id"), "name": self._one_of(("feeds", "in"))}
 
     unrelate = relate
+
+    def record(self, chain: Chain) -> Fields:
+        batches = [self._batch(chain) for _ in range(self._mostly(self._one_of((1, 2, 3)), (0,)))]
+        return self._of_twin(chain) | {"batches": batches}
 
     def retire_twin(self, chain: Chain) -> Fields:
         return self._of_twin(chain) | {"successor_id": self._one_of(("", self._twin_id()))}
@@ -224,6 +239,20 @@ class TwinTraffic(Hostile):
         }
         path = self._one_of(ODD_PATHS if self._is_odd() else PATHS)
         return {"path": path, "section": self._one_of((0, 1, 2)), how: content[how]}
+
+    def _batch(self, chain: Chain) -> Fields:
+        column, size = self._one_of(tuple(COLUMNS)), self._one_of((1, 2, 3))
+        lead_us = self._one_of((0, 0, 0, 599, -3_600, -86_400, -40 * 86_400)) * SECOND_US
+        start = self._mostly(chain.now_us + lead_us, (-1, 0, chain.now_us + 601 * SECOND_US))
+        steps = self._mostly((0, 1, 1), ((1, 0, 2), (0, 3_600 * SECOND_US, 3_600 * SECOND_US)))
+        return {
+            "series": self._one_of(ODD_PATHS if self._is_odd() else PATHS),
+            "times_us": [start + step for step in steps[: self._mostly(size, (0, 3))]],
+            column: [
+                self._mostly(self._one_of(COLUMNS[column]), ODD_SAMPLES[column])
+                for _ in range(size)
+            ],
+        }
 
     def _person(self) -> str:
         return f"{self._one_of(MEMBERS)}/{self._one_of((*ROLES, 'new', 'newer'))}"

@@ -21,6 +21,7 @@ NUMBERS: dict[int, Callable[[int], bool]] = {
     FieldDescriptor.TYPE_UINT32: lambda number: number < 1 << 32,
     FieldDescriptor.TYPE_ENUM: lambda number: number < 1 << 31 or number >= (1 << 64) - (1 << 31),
     FieldDescriptor.TYPE_INT64: lambda number: number < 1 << 64,
+    FieldDescriptor.TYPE_SINT64: lambda number: number < 1 << 64,
     FieldDescriptor.TYPE_UINT64: lambda number: number < 1 << 64,
 }
 """Which varints are values of a type."""
@@ -42,7 +43,7 @@ def check_message(message: Descriptor, raw: bytes) -> None:
         field = message.fields_by_number[head >> 3] if head >> 3 in known(message) else None
         assert field is not None
         repeated = field.is_repeated
-        packed = repeated and field.type in NUMBERS
+        packed = repeated and field.type in (*NUMBERS, FieldDescriptor.TYPE_DOUBLE)
         assert field.number > before or (repeated and not packed and field.number == before)
         before = field.number
         if field.type in NUMBERS and not packed:
@@ -50,7 +51,7 @@ def check_message(message: Descriptor, raw: bytes) -> None:
             number, at = shortest(raw, at)
             assert NUMBERS[field.type](number)
             assert number or field.has_presence
-        elif field.type == FieldDescriptor.TYPE_DOUBLE:
+        elif field.type == FieldDescriptor.TYPE_DOUBLE and not packed:
             assert head & 7 == FIXED64
             assert not math.isnan(struct.unpack_from("<d", raw, at)[0])
             at += 8
@@ -71,7 +72,9 @@ def known(message: Descriptor) -> set[int]:
 
 
 def check_content(field: FieldDescriptor, content: bytes, *, packed: bool) -> None:
-    if packed:
+    if field.type == FieldDescriptor.TYPE_DOUBLE:
+        assert not any(math.isnan(number) for (number,) in struct.iter_unpack("<d", content))
+    elif packed:
         at = 0
         while at < len(content):
             number, at = shortest(content, at)

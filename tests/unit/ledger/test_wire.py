@@ -2,6 +2,7 @@
 
 import os
 import random
+import struct
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -15,11 +16,13 @@ from tests.unit.ledger.one_form import has_one_form, well_formed
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import (
     admit,
+    batch,
     create,
     delete,
     increment,
     put_rule,
     put_sign_off,
+    record,
     relate,
     set_,
     update,
@@ -32,6 +35,7 @@ from twinledger.ledger.wire import read_message
 from twinledger.twins.access_rules import Permission
 from twinledger.v1.block_pb2 import BlockBody
 from twinledger.v1.read_token_pb2 import ReadToken, ReadTokenBody
+from twinledger.v1.telemetry_pb2 import Batch
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 SIGNED = (SignedTransaction, TransactionBody, BlockBody, ReadToken, ReadTokenBody)
@@ -49,6 +53,7 @@ OPERATIONS = [
     create("pump-7", set_("all", VALUES), set_("empty", ""), model="pump"),
     update("pump-7", increment("n", 1), delete("old"), expected=0, observed=0),
     relate("pump-7", "feeds", "tank-1", expected=3),
+    record("pump-7", batch("t", [0, 300], [0.0, -2.5]), batch("n", [1, 1], [0, -(2**63)])),
     admit("utility/gateway", ADMIN.key.public_key, Role.DEVICE),
     put_rule("pump-7", "everyone", Permission.READ, Permission.WRITE, expires=5),
     put_sign_off("pump-7", 1, ["member:maker"], Permission.TRANSFER),
@@ -102,6 +107,40 @@ def test_a_default_that_is_written_is_refused():
         read_message(ReadToken, tag(1, 2) + b"\x00")
 
 
+def sized(number: int, content: bytes) -> bytes:
+    return tag(number, 2) + varint(len(content)) + content
+
+
+ONE, TWO = struct.pack("<d", 1), struct.pack("<d", 2)
+TIMES = sized(2, b"\x01\x02")
+OTHER_COLUMNS = {
+    "times not packed": tag(2, 0) + b"\x01" + tag(2, 0) + b"\x02" + sized(3, ONE + TWO),
+    "times in two parts": sized(2, b"\x01") + sized(2, b"\x02") + sized(3, ONE + TWO),
+    "a time longer than need be": sized(2, b"\x01\x82\x00") + sized(3, ONE + TWO),
+    "doubles not packed": TIMES + tag(3, 1) + ONE + tag(3, 1) + TWO,
+    "half a double": TIMES + sized(3, ONE + TWO + ONE[:4]),
+    "a NaN with a payload": TIMES + sized(3, ONE + b"\x01\0\0\0\0\0\xf0\x7f"),
+    "an empty column": TIMES + sized(3, ONE + TWO) + sized(4, b""),
+    "an int of 65 bits": TIMES + sized(4, b"\x01" + b"\xff" * 9 + b"\x03"),
+    "an int that goes on in the next field": TIMES + sized(4, b"\x01\x81") + sized(4, b"\x01"),
+}
+
+
+def with_columns(columns: bytes) -> bytes:
+    """A transaction that records one batch with these bytes after its name."""
+    body = TransactionBody.FromString(SignedTransaction.FromString(HONEST).body)
+    del body.operations[:]
+    operation = sized(8, sized(1, b"pump-7") + sized(4, sized(1, b"t") + columns))
+    return signed_anew(body.SerializeToString() + sized(5, operation))
+
+
+def test_a_column_has_one_form():
+    assert well_formed(with_columns(TIMES + sized(3, ONE + TWO)))
+    for name, columns in OTHER_COLUMNS.items():
+        assert not well_formed(with_columns(columns)), name
+        assert not has_one_form(Batch.DESCRIPTOR, columns), name
+
+
 def test_a_reader_of_accepted_transactions_may_know_fewer_fields():
     raw = BlockBody(time_us=1).SerializeToString() + tag(99, 0) + b"\x01"
     with refused(Code.UNKNOWN_FIELD, "BlockBody"):
@@ -127,7 +166,7 @@ def read(raw: bytes) -> bool:
 
 
 def test_both_runtimes_of_protobuf_take_the_same_transactions_for_well_formed():
-    raws = [HONEST, *mutations()]
+    raws = [HONEST, *map(with_columns, OTHER_COLUMNS.values()), *mutations()]
     here = [well_formed(raw) for raw in raws]
     assert 50 < sum(here) < MUTATIONS // 2
     other = subprocess.run(

@@ -6,9 +6,11 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import MAKER, SECOND_US, START_US, Chain, signer
+from tests.unit.execution.chain import MAKER, SECOND_US, START_US, Chain, MemoryState, signer
 from tests.unit.ledger.wire import admit, batch, create, put_rule, record, retire
-from twinledger.ledger.errors import LedgerError
+from tests.unit.twins.models.build import enum, model, prop, telemetry
+from twinledger.execution.overlay import Overlay
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
@@ -16,7 +18,10 @@ from twinledger.ledger.values import to_wire
 from twinledger.twins import reading
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.records import Series
+from twinledger.twins.state_kinds import kind_of
 from twinledger.twins.totals import CALENDAR_END_US, HOUR_US, Period, PeriodRecord, periods_at
+from twinledger.v1.model_pb2 import RegisterModel
+from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch
 
 HOUR, DAY, MONTH = "1970-01-01T00", "1970-01-01", "1970-01"
@@ -137,6 +142,53 @@ def test_a_twin_at_its_limit_of_series_still_takes_samples_for_those_it_has():
     assert chain.outcome(record("pump", batch("c", [1], [1]))) == "TOO_MANY_SERIES"
     chain.limit(replace(DEFAULT_LIMITS, max_properties=1))
     assert chain.submit(record("pump", batch("b", [2], [1]))).committed
+
+
+def modelled() -> Chain:
+    contents = (
+        telemetry("t", "double"),
+        telemetry("n", "integer"),
+        telemetry("s", enum("on", "off")),
+    )
+    chain, pump = Chain(), model("dtmi:utility:Pump;1", *contents, prop("flow", "double"))
+    registering = Operation(register_model=RegisterModel(model=pump))
+    assert chain.submit(registering, create("pump", model=pump.id)).committed
+    return chain
+
+
+def test_ints_for_a_models_double_are_doubles():
+    chain = modelled()
+    assert chain.submit(record("pump", batch("t", [1, 2], [5, 6]))).committed
+    assert repr((totals(chain, HOUR).min, series(chain).value)) == "(5.0, 6.0)"
+
+
+@pytest.mark.parametrize(
+    ("bad", "rule"),
+    [
+        (batch("t", [1], ["hot"]), "t must be a double"),
+        (batch("n", [1], [1.0]), "n must be an integer"),
+        (batch("n", [1, 2, 3], [1, 2**31, 1]), "n must be an integer of 32 bits"),
+        (batch("s", [1, 2], ["on", "of"]), "s must be one of"),
+        (batch("other", [1], [1]), "other is not defined"),
+        (batch("flow", [1], [1]), "flow is a property"),
+    ],
+)
+def test_the_model_refuses_samples_and_gives_its_reason_only_to_readers(bad: Batch, rule: str):
+    chain, device = modelled(), signer("maker/meter")
+    assert chain.outcome(record("pump", bad)) == "MODEL_VIOLATION"
+    assert f"in dtmi:utility:Pump;1, {rule}" in chain.newest.refusals[0].detail
+    chain.submit(admit(device.identity, device.key.public_key, Role.DEVICE), by=[MAKER])
+    chain.submit(put_rule("pump", "member:maker", Permission.WRITE, path="telemetry"))
+    assert chain.outcome(record("pump", bad), by=[device]) == "MODEL_VIOLATION"
+    assert "dtmi" not in chain.newest.refusals[0].detail
+
+
+def test_a_snapshot_counts_series_as_execution_did():
+    chain, draft = recorded(batch("a/b", [1], [1]), batch("c", [1], [1])), Overlay(MemoryState())
+    for key, raw in chain.state.leaves.items():
+        if count := kind_of(key, Code.INTERNAL).count:
+            count(draft, key, raw)
+    assert draft.tallies == chain.state.tallies == {b"telemetry/pump": 2}
 
 
 @pytest.mark.parametrize("time_us", [0, 951_868_799_999_999, START_US, CALENDAR_END_US - 1])

@@ -1,0 +1,100 @@
+"""A proof of totals covers its range completely, by the verdict of both verifiers."""
+
+import random
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from tests.unit.ledger.wire import batch, create, record
+from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict, verdict
+from tests.unit.proofs.world import World
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.names import TwinId
+from twinledger.proofs.building.reads import state_claim
+from twinledger.proofs.claims import Claim, StateClaim
+from twinledger.proofs.verify import verify
+from twinledger.twins.range_totals import covering_keys
+from twinledger.twins.totals import HOUR_US
+
+HOURS = 24 * 100
+SAMPLES = [(random.Random(n).randrange(HOURS * HOUR_US), n - 30) for n in range(100)]
+
+
+@cache
+def world() -> World:
+    ledger = World()
+    batches = [batch("flow", [time_us], [value]) for time_us, value in SAMPLES]
+    ledger.append(ledger.sign(create("pump"), record("pump", *batches)))
+    return ledger
+
+
+def claim_of(*keys: str) -> StateClaim:
+    full = [key if key.startswith("twin/") else f"totals/pump/{key}" for key in keys]
+    return state_claim(world().builder(), [key.encode() for key in full])
+
+
+def verdicts(claim: Claim) -> set[str]:
+    raw, chain_id = world().builder().bundle(claim), world().genesis.chain_id
+    return {verdict(raw, chain_id, None), reference_verdict(raw, chain_id, None)}
+
+
+def test_a_range_takes_the_longest_periods_that_fit():
+    keys = covering_keys("pump", "flow", 30 * DAY_US - HOUR_US, 60 * DAY_US + HOUR_US, hourly=False)
+    names = ["1970-01-30T23", "1970-01-31", "1970-02", "1970-03-01", "1970-03-02T00"]
+    assert [key.period.name for key in keys] == names
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_both_verifiers_find_the_totals_of_the_samples_in_a_range(seed: int):
+    start, end = sorted(hour * HOUR_US for hour in random.Random(seed).sample(range(HOURS), 2))
+    keys = covering_keys("pump", "flow", start, end, hourly=False)
+    builder, chain_id = world().builder(), world().genesis.chain_id
+    raw = builder.bundle(state_claim(builder, [key.encode() for key in keys]))
+    values = [value for time_us, value in SAMPLES if start <= time_us < end]
+    expected = {
+        "count": len(values),
+        "min": min(values, default=None),
+        "max": max(values, default=None),
+        "sum": float(sum(values)),
+    }
+    totals = verify(raw, chain_id).claim.facts["totals"]
+    assert totals.items() >= {"from_us": start, "to_us": end, **expected}.items()
+    assert reference_verdict(raw, chain_id, None) == "PROVEN"
+    assert REFERENCE.about(raw).endswith(", ".join(f"{k} {v}" for k, v in expected.items()))
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        pytest.param(["flow/1970-01", "flow/1970-03"], id="a gap"),
+        pytest.param(["flow/1970-01", "flow/1970-01-31"], id="a day twice"),
+        pytest.param(["flow/1970-01", "flux/1970-02"], id="an empty month of another series"),
+        pytest.param(["flow/1970-01", "twin/pump"], id="another record"),
+        pytest.param(["flow/1970-01", "flow/1970-2"], id="an empty month by a misspelt name"),
+        pytest.param(["flow/1970-01-32"], id="no day"),
+        pytest.param(["flow/1970-01-01T24"], id="no hour"),
+        pytest.param(["flow/1969-12"], id="before 1970"),
+        pytest.param(["fl\u043ew/1970-01"], id="a name that looks like another"),
+    ],
+)
+def test_true_values_that_are_not_one_whole_range_are_refused(keys: list[str]):
+    assert verdicts(claim_of(*keys)) == {"PROOF_STATE"}
+
+
+def test_a_period_with_samples_cannot_pass_for_an_empty_one():
+    claim = claim_of("flow/1970-01", "flow/1970-02")
+    assert verdicts(claim) == {"PROVEN"}
+    emptied = (claim.values[0], replace(claim.values[1], value=None))
+    assert verdicts(replace(claim, values=emptied)) == {"PROOF_STATE"}
+
+
+def test_a_series_is_proven_like_a_property():
+    builder, chain_id = world().builder(), world().genesis.chain_id
+    for series, words in (
+        ("flow", "100 samples of pump's flow (the latest: "),
+        ("x", "no samples"),
+    ):
+        claim = builder.property_claim(TwinId("pump"), f"telemetry/{series}".encode())
+        assert verdicts(claim) == {"PROVEN"}
+        assert words in verify(builder.bundle(claim), chain_id).summary[0]
