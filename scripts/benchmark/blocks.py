@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import click
 
@@ -42,12 +42,15 @@ from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer, sign
+from twinledger.ledger.values import to_wire
 from twinledger.storage.chain.records import STATE_PREFIX
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.twins.access_rules import Effect, Permission, PolicyPath, Rule, Subject
 from twinledger.twins.policy import Policy, policy_key
+from twinledger.twins.totals import HOUR_US
 from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.telemetry_pb2 import Batch, Record
 
 GOAL_S: Final = 0.5
 _TWINS: Final = 2_500
@@ -126,6 +129,13 @@ def _put_rule(number: int) -> Operation:
     return op.put_rule(_twin(number), rule)
 
 
+def _samples(twin_id: str, hour: int, series: str = "s", **column: Any) -> Operation:
+    """Returns a batch with the shortest times there are, or one in an hour of its own."""
+    (values,) = column.values()
+    batch = Batch(series=series, times_us=[hour * HOUR_US] * len(values), **column)
+    return Operation(record=Record(twin_id=twin_id, batches=[batch]))
+
+
 POLICIES: Final = Attack("put a rule", _many(_put_rule, 20))
 _CACHE_BLOCKS: Final = 5
 
@@ -149,6 +159,19 @@ TWINS: Final = (
         "increment of a large value, refused",
         lambda _: [op.update_twin(_LARGE, [op.increment_property("v", 1)])],
         refused=True,
+    ),
+    Attack(
+        "record, a new month each", _many(lambda n: _samples(_twin(n), n % 600 * 744, ints=[n]), 20)
+    ),
+    Attack("record many doubles", lambda n: [_samples(_twin(n), 0, doubles=[0.5] * 9_000)]),
+    Attack("record many ints over a double", lambda n: [_samples(_twin(n), 0, ints=[1] * 9_000)]),
+    Attack(
+        "record many other values",
+        lambda n: [_samples(_twin(n), 0, values=[to_wire(None)] * 4_000)],
+    ),
+    Attack(
+        "record large values",
+        _many(lambda n: _samples(_twin(n), 0, values=[to_wire([None] * 1_019)]), 20),
     ),
     Attack("create", _many(lambda n: op.create_twin(f"new-{n}"))),
     Attack(

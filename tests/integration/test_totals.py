@@ -186,6 +186,9 @@ def test_totals_verify_offline_after_pruning_and_one_wrong_sample_is_found(tmp_p
 
 # A few samples, on one node for all the other tests.
 
+START = 1_577_836_800_000_000
+"""The beginning of 2020."""
+
 
 @dataclass(frozen=True)
 class World:
@@ -206,9 +209,13 @@ async def fill(world: World) -> None:
         await ledger.submit(
             op.admit_identity(world.reader.name, key, Role.DEVICE),
             op.create_twin("pump"),
-            record("pump", batch("flow", [1, 2], [1.5, 2.5]), batch("secret", [3], ["on"])),
-            record("pump", batch("flow", [DAY_US], [8])),
-            record("pump", batch("secret", [4], ["off"])),
+            record(
+                "pump",
+                batch("flow", [START + 1, START + 2], [1.5, 2.5]),
+                batch("secret", [START + 3], ["on"]),
+            ),
+            record("pump", batch("flow", [START + DAY_US], [8])),
+            record("pump", batch("secret", [START + 4], ["off"])),
         )
         await ledger.access.revoke("pump", "everyone:device", [Permission.READ])
         await ledger.access.grant("pump", "everyone", [Permission.READ], path="telemetry/flow")
@@ -228,14 +235,17 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
 def test_a_reader_of_one_series_gets_its_totals_and_nothing_of_another(world: World, verify: bool):
     async def read() -> None:
         async with world.connected(world.reader, verify=verify) as ledger:
-            totals = await ledger.twins.totals("pump", "flow", 0, 100 * DAY_US)
+            totals = await ledger.twins.totals("pump", "flow", START, START + 100 * DAY_US)
             assert (totals.count, totals.min, totals.max, totals.mean) == (3, 1.5, 8.0, 4.0)
             assert (totals.first_version, totals.last_version) == (2, 3)
             hours = [
-                each async for each in ledger.twins.hourly_totals("pump", "flow", 0, 2 * DAY_US)
+                each
+                async for each in ledger.twins.hourly_totals(
+                    "pump", "flow", START, START + 2 * DAY_US
+                )
             ]
             assert [each.count for each in hours] == [2, *[0] * 23, 1, *[0] * 23]
-            assert hours[0] == await ledger.twins.totals("pump", "flow", 0, HOUR_US)
+            assert hours[0] == await ledger.twins.totals("pump", "flow", START, START + HOUR_US)
             for series in ("secret", "none"):
                 with refused(Code.ACCESS_DENIED, f"telemetry/{series} of pump"):
                     await ledger.twins.totals("pump", series, 0, HOUR_US)
@@ -262,18 +272,18 @@ def test_a_twin_that_does_not_exist_has_no_totals_of_zero(world: World, verify: 
     asyncio.run(read())
 
 
-FIRST_DAY = "--from 1970-01-01T00:00Z --to 1970-01-02T00:00Z"
+FIRST_DAY = "--from 2020-01-01T00:00Z --to 2020-01-02T00:00Z"
 
 
 @pytest.mark.parametrize(
     ("words", "code", "text"),
     [
         (f"pump flow {FIRST_DAY}", 0, "mean     2.0"),
-        (f"pump flow {FIRST_DAY} --hourly", 0, "1970-01-01T23:00Z  0"),
+        (f"pump flow {FIRST_DAY} --hourly", 0, "2020-01-01T23:00Z  0"),
         (f"pump flow {FIRST_DAY} --json", 0, '"mean": 2.0'),
         (f"pump secret {FIRST_DAY}", 0, "samples  2"),
         (f"pump flux {FIRST_DAY}", 0, "pump has no series flux; it has flow and secret."),
-        ("pump flow --from 2000-01-01T00:00Z --to 2001-01-01T00:00Z", 0, "to 1970-01-02T00:00Z."),
+        ("pump flow --from 2000-01-01T00:00Z --to 2001-01-01T00:00Z", 0, "to 2020-01-02T00:00Z."),
         (
             "pump flow --from 2000-01-01T00:00+05:30 --to 2001-01-01T00:00Z",
             1,
@@ -285,7 +295,7 @@ FIRST_DAY = "--from 1970-01-01T00:00Z --to 1970-01-02T00:00Z"
             "must end after it begins",
         ),
         ("pump flow --from 0 --to 2001-01-01T00:00Z --hourly --proof p", 1, "at most 1,000 hours"),
-        (f"pump flow --from 0 --to {2**70}", 1, "from 1970 to 9999"),
+        (f"pump flow --from 0 --to {2**62}", 1, "from 1970 to 9999"),
     ],
 )
 def test_the_command_shows_totals_or_says_what_is_wrong(
@@ -300,8 +310,10 @@ def test_samples_are_checked_whatever_the_type_of_their_numbers_and_the_page_nam
     world: World,
 ):
     user = world.user
-    proof = user.proof("pump flow --from 0 --to 1970-01-03T00:00Z --hourly", "flow.proof")
-    lines = ["1,1.5\n", "2,2.50\n", "1970-01-02,8.0\n"]
+    proof = user.proof(
+        "pump flow --from 2020-01-01T00:00Z --to 2020-01-03T00:00Z --hourly", "flow.proof"
+    )
+    lines = [f"{START + 1},1.5\n", f"{START + 2},2.50\n", "2020-01-02,8.0\n"]
     assert "samples.csv holds exactly the recorded samples.\n" in user.check(proof, lines).stdout
     page = user.folder / "page.html"
     assert (
@@ -309,8 +321,9 @@ def test_samples_are_checked_whatever_the_type_of_their_numbers_and_the_page_nam
     )
     assert "sum 12.0, mean 4.0" in page.read_text()
     assert "--samples samples.csv" in page.read_text()
-    invented = user.check(proof, [*lines, "1970-01-02T05:10Z,1\n"]).stderr
-    assert "1970-01-02T05:00Z 1 sample is too many (1 instead of 0)" in invented
+    invented = user.check(proof, [*lines, "2020-01-02T05:10Z,1\n"]).stderr
+    assert "2020-01-02T05:00Z 1 sample is too many (1 instead of 0)" in invented
     texts = user.proof(f"pump secret {FIRST_DAY} --hourly", "secret.proof")
-    assert user.check(texts, ["3,on\n", "4,off\n"]).exit_code == 0
-    assert user.check(texts, ["4,off\n", "3,on\n"]).exit_code == 1
+    states = [f"{START + 3},on\n", f"{START + 4},off\n"]
+    assert user.check(texts, states).exit_code == 0
+    assert user.check(texts, states[::-1]).exit_code == 1
