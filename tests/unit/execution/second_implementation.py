@@ -1442,7 +1442,7 @@ class Transaction:
             if table := table_of(self.state, record["model"]):
                 value = fitted(table, property_type(table, section_of(change), change.path), value)
             elif old and (type(old["value"]), type(value)) == (float, int):
-                value = float(value) if int(float(value)) == value else value
+                value = as_double_if_equal(value)
             self.put(key, {"value": value} | self.origin(m, name))
         need(record["properties"] <= max(before, self.limits["max_properties"]))
 
@@ -1590,6 +1590,10 @@ class Transaction:
             values = [*batch.doubles, *batch.ints, *map(value_of, batch.values)]
             for time, signed in zip(batch.times_us, values, strict=True):
                 stored = as_double_if_equal(signed) if follows_double else signed
+                if table := table_of(self.state, record["model"]):
+                    words, segments = content_at(table, batch.series)
+                    need(words[0] == "telemetry" and not segments)
+                    stored = fitted(table, words[1], signed)
                 series["count"] += 1
                 series["earliest_us"] = min(series["earliest_us"], time)
                 if time >= series["latest_us"]:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from tests.unit.execution.chain import MAKER, SECOND_US, Chain, identities, signer
 from tests.unit.execution.hostile import Hostile, ground, voting
-from tests.unit.ledger.wire import admit, create
+from tests.unit.ledger.wire import admit, batch, create
 from tests.unit.twins.models import build
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, Limits
@@ -309,7 +309,9 @@ class ModelTraffic(TwinTraffic):
         """A name has one schema in all models, with values for it."""
 
     def transaction(self, chain: Chain) -> bytes:
-        kind = self._one_of(("register_model", "create_twin", "relate", *["update_twin"] * 4))
+        kind = self._one_of(
+            ("register_model", "create_twin", "relate", "record", *["update_twin"] * 4)
+        )
         kind = self._mostly(kind, ("relate", "unrelate")) if self._ids(chain) else "register_model"
         by = signer(self._mostly("utility/op", ("utility/dev", "maker/admin")))
         return chain.sign(Operation(**{kind: getattr(self, kind)(chain)}), by=[by])
@@ -341,6 +343,11 @@ class ModelTraffic(TwinTraffic):
         change = {"path": path, "section": self._one_of((1, 1, 2)), how: content}
         return {"twin_id": twin_id, "changes": [change]}
 
+    def record(self, chain: Chain) -> Fields:
+        twin_id, path = self._twin_with(chain, "kl")
+        value = self._mostly(self._one_of(self._schemas[path[-1]][1]), VALUES)
+        return {"twin_id": twin_id, "batches": [batch(path, [chain.now_us], [value])]}
+
     def relate(self, chain: Chain) -> Fields:
         (source_id, path), (target_id, _) = (
             self._twin_with(chain, "rs"),
@@ -371,6 +378,7 @@ class ModelTraffic(TwinTraffic):
     def _content(self, name: str) -> build.Content:
         schema, _ = self._schemas[name]
         usual = build.prop(name, schema, writable=self._one_of((True, False)))
+        usual = build.telemetry(name, schema) if name in "kl" else usual
         return self._mostly(usual, (build.telemetry(name, schema), build.command(name, schema)))
 
     def _schema(self, depth: int) -> tuple[build.Schema, tuple[Any, ...]]:
