@@ -165,7 +165,7 @@ def test_totals_verify_offline_after_pruning_and_one_wrong_sample_is_found(tmp_p
     assert (
         json.loads(user.verify(everything, "--json").stdout)["facts"]["totals"]["count"] == 22_695
     )
-    independent = [sys.executable, DOCS / "formats" / "verify.py", everything, user.chain_id]
+    independent = [sys.executable, str(DOCS / "formats/verify.py"), str(everything), user.chain_id]
     assert "count 22695" in subprocess.check_output(independent, text=True)
 
     lines = READINGS.read_text().splitlines(keepends=True)

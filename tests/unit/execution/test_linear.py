@@ -175,6 +175,7 @@ def test_answering_a_large_request_costs_no_more_than_answering_a_small_one():
 
     assert count([None] * 8_000) == count([])
 
+
 def test_a_large_last_sample_makes_no_later_batch_dearer():
     chain = Chain()
     small, large = batch("small", [9], [[None]]), batch("large", [9], [[None] * 1_000])

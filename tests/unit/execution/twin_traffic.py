@@ -68,12 +68,12 @@ AMOUNTS: Final[tuple[Any, ...]] = (1, 1, 2**63 - 1, 0.5, -0.0, 2**53, 1e308, "te
 COLUMNS: Final[dict[str, tuple[Any, ...]]] = {
     "doubles": (0.0, -0.0, 0.1, 7.0, -1e280, 1e16),
     "ints": (0, 7, -3, 2**53 + 1, 2**63 - 1),
-    "values": tuple(map(to_wire, (None, True, "on", [1], "x" * 1019))),
+    "values": (*map(to_wire, (None, True, "on", "x" * 1019)), to_wire([1])),
 }
 ODD_SAMPLES: Final[dict[str, tuple[Any, ...]]] = {
     "doubles": (1.1e280, float("inf"), float("nan")),
     "ints": (-(2**63),),
-    "values": tuple(map(to_wire, (1, 1.5, [[[]]], "x" * 1020))),
+    "values": (to_wire(1), to_wire(1.5), to_wire([[[]]]), to_wire("x" * 1020)),
 }
 
 

@@ -21,6 +21,7 @@ from twinledger.proofs.building.reads import block_claim, block_transactions_cla
 from twinledger.proofs.claims import Claim, OutcomeProof, TransactionClaim
 from twinledger.proofs.verify import verify
 from twinledger.twins.state_kinds import TABLE, StateLeafKind
+from twinledger.twins.totals import TOTALS
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 CHAIN_ID = world().genesis.chain_id
@@ -122,7 +123,9 @@ def test_a_key_of_no_state_kind_is_not_proven_absent(key: bytes):
 
 def test_both_verifiers_know_every_kind_of_the_state_tree():
     keys = [kind.prefix for kind in TABLE.kinds if isinstance(kind, StateLeafKind)]
-    assert verdicts(world(), state_claim(world().builder(), keys)) == ("PROVEN", "PROVEN")
+    keys.remove(TOTALS)  # totals are proven by themselves, and only under well-formed keys
+    for some in (keys, [TOTALS + b"pump-7/flow/2026-12"]):
+        assert verdicts(world(), state_claim(world().builder(), some)) == ("PROVEN", "PROVEN")
 
 
 def test_state_keys_are_printed_in_full_and_stay_distinct():
