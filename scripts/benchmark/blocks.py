@@ -22,13 +22,14 @@ from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, m
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, rotate_key, update_node, vote
 from twinledger.consensus import EntryKind
-from twinledger.consortium.governance.changes import ChangeRules
-from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces
+from twinledger.consortium.governance.plan import ground_of, plan_hash
 from twinledger.consortium.governance.proposals import find_proposal
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import endorse_admin
 from twinledger.consortium.members import Admin, Member, load_consortium
-from twinledger.consortium.rules import ADMINS_MAX, MEMBERS_MAX
+from twinledger.consortium.namespaces import GRANTS_MAX
+from twinledger.consortium.rules import ADMINS_MAX, DEFAULT_RULES, MEMBERS_MAX
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Block, Execution, Parent
 from twinledger.execution.step import step
@@ -226,10 +227,10 @@ def _consortium(chain: Chain) -> Iterator[Attack]:
 
     yield Attack("admit devices", _many(admit))
     yield Attack("propose", rules, _each_member)
-    proposal = find_proposal(chain.stores.chain, 1)
+    proposal = find_proposal(chain.stores.chain, 2)
     if proposal is not None:
         plan = proposal.plan
-        yield Attack("vote", lambda _: [vote(1, plan, approve=True)], lambda n: _each_member(n + 1))
+        yield Attack("vote", lambda _: [vote(2, plan, approve=True)], lambda n: _each_member(n + 1))
     yield Attack("rotate an admin's key", rotate, _each_member)
     yield Attack("change a node", move, _each_member)
 
@@ -280,6 +281,7 @@ def _create_chain(folder: Path) -> Chain:
     parts += [[op.update_twin(_FULL, full[n : n + 500])] for n in range(0, len(full), 500)]
     for operations in parts:
         _append(chain, [_signed(chain, operations, [ADMIN], 0)])
+    _grant_all(chain)
     _append(chain, [_signed(chain, [propose(_ground(chain), _rules(0))], [ADMIN], 0)])
     chain.close()
     # Adding the rules one by one would take minutes. Here only updates of their twins read them.
@@ -289,6 +291,16 @@ def _create_chain(folder: Path) -> Chain:
     database.write([(key, policy) for key in keys], sync=True)
     database.close()
     return Chain.open(folder)
+
+
+def _grant_all(chain: Chain) -> None:
+    """Passes the first proposal: as many namespaces as there may be, of the greatest length."""
+    namespaces = tuple(f"dtmi:n{number:0122}" for number in range(GRANTS_MAX))
+    change, ground = GrantNamespaces(namespaces, _NAMES[0]), _ground(chain)
+    _append(chain, [_signed(chain, [propose(ground, change)], _each_member(0), 0)])
+    approval = vote(1, plan_hash(ground, change), approve=True)
+    for number in range(1, DEFAULT_RULES.change_rules_percent * MEMBERS_MAX // 100 + 1):
+        _append(chain, [_signed(chain, [approval], _each_member(number), 0)])
 
 
 def _ground(chain: Chain) -> bytes:

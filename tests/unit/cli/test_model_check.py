@@ -62,5 +62,6 @@ def test_an_endless_file_is_refused(run: Run) -> None:
 def test_a_folder_without_documents_does_not_pass(run: Run) -> None:
     Path("empty").mkdir()
     done = run("model", "check", "empty")
-    assert done.exit_code == 2
+    assert done.exit_code == 1
+    assert "BAD_REQUEST" in done.stderr
     assert "empty has no .json files" in done.stderr
