@@ -46,13 +46,16 @@ class Sampling:
     """How many flushes are measured."""
 
     def flush(self, number: int) -> Flush:
-        """Returns the samples of one flush. Their values are random, so they do not compress."""
+        """Returns the samples of one flush: random values, at times that jitter by up to 1 ms."""
         chance = random.Random(number)  # noqa: S311
         start_us = _START_US + number * self.samples_in_flush * self.interval_us
-        times_us = range(start_us, _START_US + 2**62, self.interval_us)[: self.samples_in_flush]
+        ticks_us = [start_us + tick * self.interval_us for tick in range(self.samples_in_flush)]
         return {
             ledger.twin_name(sensor): {
-                "flow": Samples(times_us, [chance.uniform(0, 100) for _ in times_us])
+                "flow": Samples(
+                    [each + chance.randrange(1_000) for each in ticks_us],
+                    [chance.uniform(0, 100) for _ in ticks_us],
+                )
             }
             for sensor in range(self.sensors)
         }
@@ -63,8 +66,8 @@ SAMPLINGS = (
     DENSE,
     Sampling("1 a second, sent every minute", SENSORS, 1_000_000, 60, 60),
     Sampling("1 a second, sent every 10 seconds", SENSORS, 1_000_000, 10, 60),
-    Sampling("12 an hour, imported a month at a time", 1, 300_000_000, 8_640, 2),
     Sampling("12 an hour, sent every hour", SENSORS, 300_000_000, 12, 48),
+    Sampling("12 an hour, one sensor, imported a month at a time", 1, 300_000_000, 8_640, 2),
 )
 _FIRST_FLUSHES = 20
 

@@ -27,7 +27,16 @@ from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
 GUIDES = [
-    DOCS / name for name in ("cli.md", "demos.md", "models.md", "proofs.md", "sdk.md", "what-if.md")
+    DOCS / name
+    for name in (
+        "cli.md",
+        "demos.md",
+        "models.md",
+        "proofs.md",
+        "sdk.md",
+        "telemetry.md",
+        "what-if.md",
+    )
 ]
 ALL = [FRONT_PAGE, *GUIDES, *sorted(OPERATIONS.glob("*.md"))]
 INSTALLING = [FRONT_PAGE, OPERATIONS / "install.md"]

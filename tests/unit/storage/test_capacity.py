@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.disk import SENDINGS, bytes_per_reading
+from scripts.benchmark.telemetry import SAMPLINGS, Sampling, bytes_per_sample
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "operations" / "capacity.md"
 ROW = re.compile(r"^\| [^|]+ \| (\d+) \| (\d+) \|", re.MULTILINE)
@@ -18,3 +19,11 @@ def test_a_reading_takes_as_much_disk_as_the_page_says(row: int) -> None:
     promised = [int(cell) for cell in ROW.findall(PAGE.read_text())[row]]
     measured = [bytes_per_reading(SENDINGS[row], 200, pruned=pruned) for pruned in (False, True)]
     assert measured == pytest.approx(promised, rel=0.15)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("sampling", SAMPLINGS, ids=lambda each: each.description)
+def test_a_sample_takes_as_much_disk_as_the_page_says(sampling: Sampling) -> None:
+    (row,) = re.findall(rf"\| {sampling.description} \| (\S+) \| (\S+) \|", PAGE.read_text())
+    measured = [bytes_per_sample(sampling, pruned=pruned) for pruned in (False, True)]
+    assert measured == pytest.approx([float(cell) for cell in row], rel=0.15, abs=0.2)
