@@ -281,6 +281,7 @@ FIRST_DAY = "--from 2020-01-01T00:00Z --to 2020-01-02T00:00Z"
         (f"pump flow {FIRST_DAY}", 0, "mean     2.0"),
         (f"pump flow {FIRST_DAY} --hourly", 0, "2020-01-01T23:00Z  0"),
         (f"pump flow {FIRST_DAY} --json", 0, '"mean": 2.0'),
+        (f"pomp flow {FIRST_DAY} --proof p", 1, "TWIN_NOT_FOUND"),
         (f"pump secret {FIRST_DAY}", 0, "samples  2"),
         (f"pump flux {FIRST_DAY}", 0, "pump has no series flux; it has flow and secret."),
         ("pump flow --from 2000-01-01T00:00Z --to 2001-01-01T00:00Z", 0, "to 2020-01-02T00:00Z."),

@@ -64,13 +64,9 @@ def totals(
     Samples count by their own times. Totals are kept for ever, also when the nodes no longer keep
     the samples. `twinledger verify` checks a proof offline, and a file of samples against it.
     """
-    if out is not None:
-        question = proofs.totals(twin_id, series, from_us, to_us, hourly=hourly)
-        write_proof(question, None, out, connection, as_json=as_json)
-        return
 
     async def work(ledger: Ledger) -> list[Totals]:
-        if hourly:
+        if hourly and out is None:
             rows = [
                 row async for row in ledger.twins.hourly_totals(twin_id, series, from_us, to_us)
             ]
@@ -80,8 +76,11 @@ def totals(
             await _explain_emptiness(ledger, twin_id, series)
         return rows
 
-    rows = connection.run(work)
-    if as_json:
+    rows = connection.run(work)  # also before a proof: a misspelt name would have a valid one
+    if out is not None:
+        question = proofs.totals(twin_id, series, from_us, to_us, hourly=hourly)
+        write_proof(question, None, out, connection, as_json=as_json)
+    elif as_json:
         print_json({"twin": twin_id, "series": series, "totals": rows})
     elif hourly:
         print_table(

@@ -21,6 +21,7 @@ from twinledger.twins.totals import HOUR_US, TOTALS, TotalsKey, chain_samples, h
 
 LIMITS: Final = (
     "That the device sent every reading, or that its clock was right: it dates its own samples.",
+    "That no readings of the thing are recorded under another name.",
     "That the range is closed: samples with these dates can still be recorded later.",
 )
 _HOURS_NAMED_MAX: Final = 10

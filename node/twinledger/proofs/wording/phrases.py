@@ -66,7 +66,7 @@ def value(content: CanonicalValue) -> str:
 
 def rounded(number: float) -> str:
     """Returns a sum or a mean without the last digits, which are only its rounding errors."""
-    return repr(number if number.is_integer() else float(f"{number:.12g}"))
+    return repr(number if number.is_integer() else float(f"{number:.15g}"))
 
 
 def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> str:
