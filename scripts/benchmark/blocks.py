@@ -19,6 +19,7 @@ from typing import Any, Final
 import click
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, member
+from scripts.benchmark.models import enum_value, largest_model
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, rotate_key, update_node, vote
 from twinledger.consensus import EntryKind
@@ -50,6 +51,7 @@ from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.twins.access_rules import Effect, Permission, PolicyPath, Rule, Subject
 from twinledger.twins.policy import Policy, policy_key
 from twinledger.twins.totals import HOUR_US
+from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch, Record
 
@@ -59,6 +61,7 @@ _FULL: Final = "full"
 """The twin with the maximum number of properties."""
 _LARGE: Final = "large"
 """The twin with a value of nearly the maximum transaction size."""
+_LARGEST: Final = "dtmi:utility:Largest;1"
 _DEEP: Final = "/".join("abcdefg")
 _NAMES: Final = ["utility", *[f"m{number:02}" for number in range(1, MEMBERS_MAX)]]
 _OTHER_ADMINS: Final = [admin_of(name) for name in _NAMES[1 : DEFAULT_LIMITS.max_authors]]
@@ -205,6 +208,48 @@ TWINS: Final = (
 )
 
 
+def _typed(number: int) -> str:
+    """Returns a twin with a largest model of its own. Together these fit no cache of the store."""
+    return f"m{number % _TWINS}"
+
+
+def _model_id(number: int) -> str:
+    return f"dtmi:utility:M{number % _TWINS};1"
+
+
+def _extend(model_id: str, *parents: str) -> Operation:
+    return op.register_model(Model(id=model_id, dtdl_version=3, extends=parents))
+
+
+def _set_typed(number: int, path: str, value: Any) -> Operation:
+    return op.update_twin(_typed(number), set={path: value})
+
+
+MODELS: Final = (
+    Attack("register a model", lambda n: [_extend(f"dtmi:utility:A{n};1", _model_id(n))]),
+    Attack(
+        "register a model of many parents",
+        lambda n: [_extend(f"dtmi:utility:B{n};1", *[_model_id(n * 15 + k) for k in range(15)])],
+    ),
+    Attack("create with a model", _many(lambda n: op.create_twin(f"n{n}", model=_model_id(n)))),
+    Attack("update with a model", _many(lambda n: _set_typed(n, "flow", n))),
+    Attack(
+        "update against a model, refused", lambda n: [_set_typed(n, "modes", [-1])], refused=True
+    ),
+    Attack(
+        "update with lists of an enum",
+        lambda n: [_set_typed(n, "modes", [enum_value(each) for each in range(1_000)] * 5)],
+    ),
+    Attack(
+        "update with lists of shapes",
+        lambda n: [
+            _set_typed(n, "shapes", [{"type": "MultiPoint", "coordinates": [[0, 0]] * 2_000}])
+        ],
+    ),
+    Attack("relate with models", _many(lambda n: op.relate(_typed(n), "feeds", _typed(n + 1_000)))),
+)
+
+
 def _consortium(chain: Chain) -> Iterator[Attack]:
     """Yields the attacks that depend on the consortium's state."""
     consortium, chain_id = load_consortium(chain.stores.chain), chain.genesis.chain_id
@@ -279,6 +324,11 @@ def _create_chain(folder: Path) -> Chain:
     parts.append([op.create_twin(_FULL)])
     parts.append([op.create_twin(_LARGE, [op.set_property("v", [None] * 60_000)])])
     parts += [[op.update_twin(_FULL, full[n : n + 500])] for n in range(0, len(full), 500)]
+    parts.append([op.register_model(largest_model(_LARGEST))])
+    for start in range(0, _TWINS, 50):
+        numbers = range(start, start + 50)
+        parts.append([_extend(_model_id(n), _LARGEST) for n in numbers])
+        parts[-1] += [op.create_twin(_typed(n), model=_model_id(n)) for n in numbers]
     for operations in parts:
         _append(chain, [_signed(chain, operations, [ADMIN], 0)])
     _grant_all(chain)
@@ -287,7 +337,8 @@ def _create_chain(folder: Path) -> Chain:
     # Adding the rules one by one would take minutes. Here only updates of their twins read them.
     policy = _full_policy()
     database = Database(folder / "chain", REBUILD_CHAIN, cache_bytes=1 << 20)
-    keys = [STATE_PREFIX + policy_key(TwinId(_twin(number))) for number in range(_TWINS)]
+    twin_ids = [TwinId(name(number)) for name in (_twin, _typed) for number in range(_TWINS)]
+    keys = [STATE_PREFIX + policy_key(twin_id) for twin_id in twin_ids]
     database.write([(key, policy) for key in keys], sync=True)
     database.close()
     return Chain.open(folder)
@@ -380,7 +431,7 @@ def main() -> None:
         click.echo(f"\nThe slowest blocks at the default limits (goal: under {GOAL_S:.1f} s)\n")
         click.echo("| operation | transactions | KiB | ms | half as many, ms |")
         click.echo("|---|--:|--:|--:|--:|")
-        for attack in (*TWINS, *_consortium(chain)):
+        for attack in (*TWINS, *MODELS, *_consortium(chain)):
             block = _full_block(chain, attack)
             whole, half = _seconds(chain, block), _seconds(chain, block[: len(block) // 2])
             click.echo(

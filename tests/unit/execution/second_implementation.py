@@ -420,6 +420,7 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
         work += WORK[kind] + 10 * n
         if kind == "register_model":
             work += 600 * (len(m.model.extends) + sum(bool(c.component) for c in m.model.contents))
+            work += len(encode(definition_of(m.model))) // 4
         if kind == "migrate_twin":
             work += 300 * n + sum(50 + 5 * key.count("/") for key in m.properties)
             work += 60 * len(m.relationships) + m.value_bytes

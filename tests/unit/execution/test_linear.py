@@ -25,7 +25,7 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins.models.build import array, map_of, model, prop, relationship
+from tests.unit.twins.models.build import array, enum, map_of, model, prop, relationship
 from twinledger.client.operations import answer_command, register_model, send_command
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
@@ -108,6 +108,15 @@ def commanding(size: int) -> Iterator[Operation]:
             yield send_command(twin_id, "reboot", deadline=START_US + 1)
 
 
+def modelling(size: int) -> Iterator[Operation]:
+    """Models that extend one, each with a twin."""
+    yield register_model(model("dtmi:utility:Base;1", prop("x", "double")))
+    for number in range(size // 4):
+        model_id = f"dtmi:utility:M{number};1"
+        yield register_model(model(model_id, extends=["dtmi:utility:Base;1"]))
+        yield create(f"t{number}", set_("x", 1), model=model_id)
+
+
 BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "properties above and below one another": turning,
     "new properties": setting,
@@ -116,6 +125,7 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "twins": creating,
     "migrations": migrating,
     "policies": ruling,
+    "models": modelling,
     "identities": admitting,
     "commands": commanding,
 }
@@ -186,6 +196,23 @@ def test_a_large_last_sample_makes_no_later_batch_dearer():
         return steps(lambda: chain.execute(payload))
 
     assert count("large") < 1.1 * count("small")
+
+
+@pytest.mark.parametrize("change", [set_("x", [1]), set_("x", [-1]), set_("p", 1)])
+def test_a_write_costs_little_more_under_a_largest_model_than_under_a_small_one(change):
+    chain = Chain()
+    for name, size in (("small", 20), ("large", 700)):
+        others = [prop(f"p{number}", "long") for number in range(100, 100 + size)]
+        base = model(f"dtmi:utility:{name};1", prop("x", array(enum(*range(size)))), *others)
+        child = model(f"dtmi:utility:{name};2", extends=[base.id])
+        registered = map(register_model, (base, child))
+        assert chain.submit(*registered, create(name, model=child.id)).committed
+
+    def count(twin_id: str) -> int:
+        payload = chain.payload(*[chain.sign(update(twin_id, change)) for _ in range(10)])
+        return steps(lambda: chain.execute(payload))
+
+    assert count("large") < 1.2 * count("small")
 
 
 def test_rules_that_have_expired_cost_little_more_than_those_about_something_else():

@@ -9,6 +9,7 @@ import pytest
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain
 from tests.unit.snapshots.conftest import snapshot_of
+from tests.unit.twins.models.build import model, relationship
 from twinledger.client import operations as op
 from twinledger.client.operations import propose
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
@@ -90,6 +91,26 @@ def test_the_installed_chain_executes_blocks_like_the_original(tmp_path: Path) -
         assert other.height == before
         other.execute(chain.stores.log.entry(Index(chain.height)))
         assert fresh.header_bytes(chain.height) == chain.stores.chain.header_bytes(chain.height)
+    fresh.close()
+    chain.close()
+
+
+def test_the_installed_chain_enforces_models_and_their_multiplicities(tmp_path: Path) -> None:
+    chain, pump = Chain.create(tmp_path / "data"), "dtmi:utility:Pump;1"
+
+    def append(*operations: Operation) -> None:
+        height = chain.height + 1
+        body = encode_body(TIME_US + height * BLOCK_US, [chain.sign(height, *operations)])
+        chain.extend([(EntryKind.BLOCK, body)])
+
+    registered = op.register_model(model(pump, relationship("feeds", pump, most=1)))
+    twins = [op.create_twin(name, model=pump) for name in "ab"]
+    append(registered, *twins, op.relate("a", "feeds", "a"))
+    fresh = installed(tmp_path / "chain", snapshot_of(chain), chain)
+    append(op.relate("a", "feeds", "b"))
+    other = replace(chain, stores=replace(chain.stores, chain=fresh))
+    (refusal,) = other.execute(chain.stores.log.entry(Index(chain.height))).refusals
+    assert "maxMultiplicity is 1" in refusal.detail
     fresh.close()
     chain.close()
 

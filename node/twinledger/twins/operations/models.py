@@ -19,6 +19,8 @@ from twinledger.v1 import model_pb2
 
 _NEEDED_MODEL_WORK: Final = 600
 """The cost of merging the table of one parent or component."""
+_BYTES_PER_WORK: Final = 4
+"""A model is slow to read and much larger in the state than on the wire, so its size is work."""
 
 
 def _read_register(message: model_pb2.RegisterModel, _limits: Limits) -> Definition:
@@ -41,13 +43,17 @@ def register_model(state: StateDraft, definition: Definition, context: Context) 
     return Event(EventKind.MODEL_REGISTERED, definition.id, 0)
 
 
+def _model_work(definition: Definition, _authors: int) -> int:
+    return _NEEDED_MODEL_WORK * len(definition.needs) + len(definition.encoded) // _BYTES_PER_WORK
+
+
 KINDS: Final = (
     OperationKind(
         message=model_pb2.RegisterModel,
         read=_read_register,
         apply=register_model,
         work=3_000,
-        extra_work=lambda definition, _authors: _NEEDED_MODEL_WORK * len(definition.needs),
+        extra_work=_model_work,
         may_end_keys=False,
     ),
 )

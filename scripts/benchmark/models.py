@@ -1,0 +1,130 @@
+"""The price of checking an update against a model, and the models that cost most.
+
+    scripts/bench models
+
+The same block of updates is executed for twins with a free label and for twins with a model, in
+turns, on a real chain. The price is the difference between the fastest runs of each.
+"""
+
+import gc
+import tempfile
+import time
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
+from twinledger.client import operations as op
+from twinledger.consensus import EntryKind
+from twinledger.execution.prepare import prepare
+from twinledger.execution.results import Block, Parent
+from twinledger.execution.step import step
+from twinledger.ledger.block import encode_body
+from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.ledger.receipt import Receipt
+from twinledger.twins.models import compile_model, read_model
+from twinledger.twins.models.table import TABLE_BYTES_MAX
+from twinledger.v1.model_pb2 import Model
+from twinledger.v1.operation_pb2 import Operation
+
+GOAL_US: Final = 10
+_TWINS: Final = 200
+_ROUNDS: Final = 60
+_ROOM_BYTES: Final = 1_000
+"""What `largest_model` leaves for the lines of those that extend it."""
+
+
+def _property(name: str, **schema: Any) -> Any:
+    return {"name": name, "property": {"quantity": {"schema": schema}}}
+
+
+def pump_model(model_id: str, properties: int) -> Model:
+    """Returns a model with `flow` and other properties, all doubles."""
+    names = ["flow", *[f"reading{number}" for number in range(1, properties)]]
+    contents = [_property(name, standard="double") for name in names]
+    return Model(id=model_id, dtdl_version=3, contents=contents)
+
+
+def enum_value(number: int) -> int:
+    """Returns a value of the enum of `largest_model`. They compress badly."""
+    return int.from_bytes(sha256(b"%d" % number).digest()[:3], "big") >> 15 << 11 | number
+
+
+def largest_model(model_id: str) -> Model:
+    """Returns a model with a full table of short lines.
+
+    It has `flow`, the lists `modes` and `shapes`, and the relationship `feeds` to its like.
+    """
+    model = pump_model(model_id, 1)
+    modes = model.schemas.add(enum={}).enum
+    model.schemas.add(array={"complex": 0})
+    model.schemas.add(array={"standard": "multiPoint"})
+    model.contents.add(**_property("modes", complex=1))
+    model.contents.add(**_property("shapes", complex=2))
+    model.contents.add(name="feeds", relationship={"target": model_id})
+    size = len(compile_model(read_model(model), lambda _: None).table)
+    while size < TABLE_BYTES_MAX - _ROOM_BYTES:
+        value = enum_value(len(modes.values))
+        modes.values.add(name=f"v{value}", value={"int_value": value})
+        size += len(f"#00000000.0/{value} \n")
+    return model
+
+
+def _body(chain: Chain, operations: list[Operation]) -> bytes:
+    height = chain.height + 1
+    signed = [chain.sign(height, each, salt=salt) for salt, each in enumerate(operations)]
+    return encode_body(TIME_US + height * BLOCK_US, signed)
+
+
+def _update_us(chain: Chain, groups: int) -> list[float]:
+    """Returns the least thread time of an update, for each group of twins."""
+    chain_id, store = chain.genesis.chain_id, chain.stores.chain
+    parent, blocks = Parent.of(store.header(chain.height)), []
+    for group in range(groups):
+        updates = [op.update_twin(f"{group}-{n}", set={"flow": n / 2}) for n in range(_TWINS)]
+        block = Block.decode(1, EntryKind.BLOCK, _body(chain, updates))
+        prepared = [prepare(raw, DEFAULT_LIMITS, chain_id) for raw in block.body.transactions]
+        blocks.append((block, prepared))
+    least = [float("inf")] * groups
+    for _ in range(_ROUNDS):
+        for group, (block, prepared) in enumerate(blocks):
+            gc.collect()
+            started = time.thread_time()
+            done = step(parent, store, block, chain_id, prepared=prepared)
+            least[group] = min(least[group], time.thread_time() - started)
+            if not all(Receipt.decode(raw).committed for raw in done.receipts):
+                raise click.ClickException(f"an update was refused: {done.refusals[0].code}")
+    return [seconds / _TWINS * 1e6 for seconds in least]
+
+
+@click.command()
+def main() -> None:
+    """Prints the time of an update without a model, and what models of three sizes add."""
+    models = {
+        "10 properties": pump_model("dtmi:utility:Small;1", 10),
+        "100 properties": pump_model("dtmi:utility:Large;1", 100),
+        "the largest": largest_model("dtmi:utility:Largest;1"),
+    }
+    labels = ["Pump", *[model.id for model in models.values()]]
+    twins = [
+        op.create_twin(f"{group}-{number}", model=label, set={"flow": 0.0})
+        for group, label in enumerate(labels)
+        for number in range(_TWINS)
+    ]
+    with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
+        chain = Chain.create(Path(folder) / "data")
+        operations = [*map(op.register_model, models.values()), *twins]
+        chain.extend([(EntryKind.BLOCK, _body(chain, operations))])
+        unchecked, *checked = _update_us(chain, len(labels))
+        chain.close()
+    click.echo(f"\nThe price of a model check (goal: under {GOAL_US} us an update)\n")
+    click.echo("| model | us an update | us more |\n|---|--:|--:|")
+    click.echo(f"| none | {unchecked:.1f} | |")
+    for name, each in zip(models, checked, strict=True):
+        click.echo(f"| {name} | {each:.1f} | {each - unchecked:.1f} |")
+
+
+if __name__ == "__main__":
+    main()
