@@ -4,6 +4,6 @@ Both are driven by the same closed loop from one process on one machine: a fixed
 writes in flight, and a new one as soon as one is answered. Nothing here is a test: it measures and
 prints, and never fails on a figure. It is not part of the installed package.
 
-Read in this order: load (the loop), signatures (the upper bound), etcd and ledger (the systems
-under load), main.
+Read in this order: load (the loop), etcd and ledger (the systems under load), main (with the
+upper bound that signature checks set).
 """

@@ -5,6 +5,7 @@ import json
 import os
 import platform
 import tempfile
+import time
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
@@ -14,12 +15,36 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
+from twinledger.ledger.keys import SigningKey, verify
+
 from . import etcd, ledger, telemetry
 from . import failover as failovers
 from .load import VALUE_BYTES, Measurement
-from .signatures import bound, seconds_per_check
 
 STREAMS, UNARY, ETCD = "SubmitStream", "Submit", "etcd Put"
+_CHECKS = 2_000
+_MESSAGE_BYTES = 512
+"""About the size of a transaction with a value of 256 bytes."""
+
+
+def seconds_per_check() -> float:
+    """Returns the CPU time of one signature check as execution does it: the best of five runs."""
+    key = SigningKey.generate()
+    message = os.urandom(_MESSAGE_BYTES)
+    signature = key.sign(message)
+    return min(_timed(key.public_key, message, signature) for _ in range(5)) / _CHECKS
+
+
+def _timed(public_key: bytes, message: bytes, signature: bytes) -> float:
+    started = time.process_time()
+    for _ in range(_CHECKS):
+        verify(public_key, message, signature)
+    return time.process_time() - started
+
+
+def bound(check_seconds: float, nodes: int) -> float:
+    """Returns the most transactions per second that this machine could check on all its nodes."""
+    return len(os.sched_getaffinity(0)) / (nodes * check_seconds)
 
 
 @dataclass(frozen=True, slots=True)

@@ -357,7 +357,7 @@ def read_join_file(raw: bytes) -> tuple[str, Map, str, Map]:
 WORK: Final = {
     "create_twin": 40,
     "update_twin": 105,
-    "relate": 170,
+    "relate": 280,
     "unrelate": 170,
     "retire_twin": 120,
     "migrate_twin": 2500,
@@ -418,6 +418,7 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
             work += len(encode(carried(m, "value" if kind == "send_command" else "result")))
         need(kind not in WELL_FORMED or WELL_FORMED[kind](m, limits))
         work += WORK[kind] + 10 * n
+        work += 100 * (kind == "create_twin" and m.model.startswith("dtmi:"))
         if kind == "register_model":
             work += 600 * (len(m.model.extends) + sum(bool(c.component) for c in m.model.contents))
             work += len(encode(definition_of(m.model))) // 4

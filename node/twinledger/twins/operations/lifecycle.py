@@ -41,6 +41,8 @@ _WithChanges = TypeVar(
 
 _CHANGE_WORK: Final = 10
 """The cost of one change of a property."""
+_MODEL_WORK: Final = 100
+"""The cost of reading a largest model that is in no cache."""
 _LEVEL_WORK: Final = 5
 """The cost, for each author, of each path whose rules apply to a change (``upwards``)."""
 _SECTIONS: dict[int, Section] = {
@@ -357,6 +359,11 @@ def changes_work(operation: Changing, authors: int) -> int:
     return work
 
 
+def _create_work(operation: CreateTwin, authors: int) -> int:
+    checked = operation.model.startswith(CHECKED_PREFIX)
+    return changes_work(operation, authors) + (_MODEL_WORK if checked else 0)
+
+
 def with_readable_changes(message: _WithChanges, viewer: Viewer) -> _WithChanges:
     """Returns the message without the changes that the viewer may not read."""
     twin_id = TwinId(message.twin_id)
@@ -380,7 +387,7 @@ KINDS: Final = (
         read=_read_create,
         apply=create,
         work=40,
-        extra_work=changes_work,
+        extra_work=_create_work,
         disclose=with_readable_changes,
     ),
     TwinOperationKind(

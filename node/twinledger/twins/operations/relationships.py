@@ -164,7 +164,7 @@ KINDS: Final = (
         message=operation_pb2.Relate,
         read=_read_relate,
         apply=relate,
-        work=170,
+        work=280,
         disclose=_disclose,
     ),
     TwinOperationKind(
