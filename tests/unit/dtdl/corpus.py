@@ -26,6 +26,7 @@ class Case:
     name: str
     valid: bool
     documents: list[Any]
+    instances: list[dict[str, Any]]
 
     @property
     def extensions(self) -> set[str]:
@@ -47,7 +48,7 @@ def cases() -> list[Case]:
         assert not case["quirks"] + case["options"], "this would change what the label means"
         supplied = [each for step in case.get("resolution", ()) for each in step["response"] or ()]
         documents = case["input"] + supplied
-        result.append(Case(case["name"], case["valid"], documents))
+        result.append(Case(case["name"], case["valid"], documents, case.get("instances", [])))
     return result
 
 

@@ -1,6 +1,7 @@
 """The parser agrees with the official one, and docs/models.md lists where it does not."""
 
 import copy
+import json
 import random
 import re
 from pathlib import Path
@@ -13,6 +14,7 @@ from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, MODELS_BYTES_MAX, MODELS_
 from twinledger.dtdl.problems import PROBLEMS_MAX, Rule, Verdict
 from twinledger.ledger.names import SEGMENT_LENGTH_MAX
 from twinledger.twins.models.definition import DEFINITION_BYTES_MAX
+from twinledger.twins.models.standard import STANDARD
 from twinledger.twins.models.table import TABLE_BYTES_MAX
 
 pytestmark = needs_vectors
@@ -70,6 +72,20 @@ def test_every_other_extension_is_refused_by_its_name() -> None:
         problems = parse_json(*case.documents).problems
         messages = " ".join(each.message for each in problems if each.rule is Rule.EXTENSION)
         assert any(f"'{name}'" in messages for name in case.extensions), case.name
+
+
+def test_a_value_that_the_official_parser_accepts_for_a_primitive_schema_fits_here() -> None:
+    prefix = "dtmi:dtdl:instance:Schema:"
+    accepted = [
+        (each["subject"].removeprefix(prefix).partition(";")[0], json.loads(each["submit"]))
+        for case in cases()
+        for each in case.instances
+        if each.get("conforms") and each["subject"].startswith(prefix)
+    ]
+    assert len(accepted) > 100
+    assert [
+        (schema, value) for schema, value in accepted if STANDARD[schema].fit(value) is None
+    ] == []
 
 
 ODD_VALUES: list[Any] = [

@@ -669,13 +669,13 @@ MODEL_ID: Final = r"dtmi(:[A-Za-z_][A-Za-z0-9_]*(?<!_))+(;[1-9][0-9]{0,8}(\.[1-9
 DAY: Final = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
 MINUTE: Final = "([01][0-9]|2[0-3]):[0-5][0-9]"
 CLOCK: Final = rf"{MINUTE}:([0-5][0-9]|60)(\.[0-9]{{1,18}})?"
-DURATION: Final = r"-?P(nY)?(nM)?(nW)?(nD)?(T(nH)?(nM)?(n(\.n)?S)?)?(?<![PT])"
+DURATION: Final = r"-?P(nY)?(nM)?(nW)?(nD)?(T(nH)?(nM)?(nS)?)?(?<![PT])"
 TEXT_TYPES: Final = {
     "string": "(?s).*",
     "date": DAY,
     "time": f"{CLOCK}([Zz]|[+-]{MINUTE})?",
     "dateTime": f"{DAY}[Tt]{CLOCK}([Zz]|[+-]{MINUTE})",
-    "duration": DURATION.replace("n", "[0-9]{1,18}"),
+    "duration": DURATION.replace("n", "[0-9]{1,18}([.][0-9]{1,18}(?!.*[0-9]))?"),
 }
 GEOMETRIES: Final = {
     "point": (2,),

@@ -289,7 +289,7 @@ SAMPLES: Final[dict[str, tuple[Any, ...]]] = {
     "date": ("2024-02-29", "0000-02-29", "1900-02-29", "2026-04-31"),
     "time": ("23:59:60.5", "08:30:00-01:00", "24:00:00"),
     "dateTime": (Timestamp(-1), "2026-11-22t08:30:00z", "2026-11-22T08:30:00"),
-    "duration": ("-P1Y2W", "PT0.5S", "P1DT", "P"),
+    "duration": ("-P1Y2W", "PT0.5H", "P0.5DT1H", "P1DT", "P"),
     "point": ({"type": "Point", "coordinates": [1, 2], "bbox": [0, 0, 2, 2]},),
     "multiPoint": ({"type": "MultiPoint", "coordinates": []},),
     "lineString": tuple({"type": "LineString", "coordinates": LINE[:n]} for n in (1, 2)),

@@ -18,13 +18,13 @@ _FLOAT_MAX: Final = 3.4028235e38
 _DAY: Final = r"([0-9]{4})-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])"
 _CLOCK: Final = r"(?:[01][0-9]|2[0-3]):[0-5][0-9]:(?:[0-5][0-9]|60)(?:\.[0-9]{1,18})?"
 _OFFSET: Final = r"(?:[Zz]|[+-](?:[01][0-9]|2[0-3]):[0-5][0-9])"
-_COUNT: Final = r"[0-9]{1,18}"
+_AMOUNT: Final = r"[0-9]{1,18}(?:\.[0-9]{1,18}(?=.\Z))?"  # only the last may have a fraction
 _DATE: Final = re.compile(_DAY)
 _TIME: Final = re.compile(rf"{_CLOCK}{_OFFSET}?")
 _DATE_TIME: Final = re.compile(rf"{_DAY}[Tt]{_CLOCK}{_OFFSET}")
 _DURATION: Final = re.compile(
-    rf"-?P(?=.)(?:{_COUNT}Y)?(?:{_COUNT}M)?(?:{_COUNT}W)?(?:{_COUNT}D)?"
-    rf"(?:T(?=.)(?:{_COUNT}H)?(?:{_COUNT}M)?(?:{_COUNT}(?:\.{_COUNT})?S)?)?"
+    rf"-?P(?=.)(?:{_AMOUNT}Y)?(?:{_AMOUNT}M)?(?:{_AMOUNT}W)?(?:{_AMOUNT}D)?"
+    rf"(?:T(?=.)(?:{_AMOUNT}H)?(?:{_AMOUNT}M)?(?:{_AMOUNT}S)?)?"
 )
 
 _Fit = Callable[[CanonicalValue], CanonicalValue]
