@@ -478,7 +478,7 @@ def are_changes(changes: Sequence[Any], limits: dict[str, int]) -> bool:
 def is_migration(m: Any, limits: dict[str, int]) -> bool:
     forms = (
         f"(reported|desired)(/{SEGMENT}){{1,16}}",
-        f"{dict(TEXTS)['name']}/{dict(TEXTS)['twin_id']}",
+        f"{RELATIONSHIP}/{TWIN}",
     )
     for keys, form in zip((m.properties, m.relationships), forms, strict=True):
         need(list(keys) == sorted(set(keys)) and all(matches(form, key) for key in keys))
