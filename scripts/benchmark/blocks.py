@@ -12,6 +12,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain as joined
 from itertools import count
 from pathlib import Path
 from typing import Any, Final
@@ -20,6 +21,7 @@ import click
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, member
 from scripts.benchmark.models import enum_value, largest_model
+from twinledger.client import Value
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, rotate_key, update_node, vote
 from twinledger.consensus import EntryKind
@@ -49,6 +51,8 @@ from twinledger.storage.chain.records import STATE_PREFIX
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.twins.access_rules import Effect, Permission, PolicyPath, Rule, Subject
+from twinledger.twins.commands import load_list
+from twinledger.twins.operations.commands import KEPT_MAX
 from twinledger.twins.policy import Policy, policy_key
 from twinledger.twins.totals import HOUR_US
 from twinledger.v1.model_pb2 import Model
@@ -57,6 +61,8 @@ from twinledger.v1.telemetry_pb2 import Batch, Record
 
 GOAL_S: Final = 0.5
 _TWINS: Final = 2_500
+_COMMANDED: Final = 400
+"""The twins that get requests: more than one block can transfer."""
 _FULL: Final = "full"
 """The twin with the maximum number of properties."""
 _LARGE: Final = "large"
@@ -280,6 +286,34 @@ def _consortium(chain: Chain) -> Iterator[Attack]:
     yield Attack("change a node", move, _each_member)
 
 
+def _commands(chain: Chain) -> Iterator[Attack]:
+    """Yields the attacks on twins that keep the most requests, with the longest names."""
+    name, device = "/".join(["n" * 64] * 8), Signer(IdentityName("utility/d"), _signing_key("d"))
+
+    def send(number: int, value: Value = None, blocks: int = 700) -> Operation:
+        deadline_us = TIME_US + (chain.height + 1 + blocks) * BLOCK_US
+        return op.send_command(_twin(number % _COMMANDED), name, value, deadline=deadline_us)
+
+    def answer(number: int) -> list[Operation]:
+        twin_id = TwinId(_twin(number % _COMMANDED))
+        request = load_list(chain.stores.chain, twin_id)[-1 - number // _COMMANDED % 2]
+        return [op.answer_command(twin_id, name, request.number)]
+
+    admit = op.admit_identity(device.identity, device.key.public_key, Role.DEVICE)
+    _append(chain, [_signed(chain, [admit], [ADMIN], 0)])
+    for turn in range(KEPT_MAX):  # the last two stay open
+        sent = [send(n, blocks=1 if turn < KEPT_MAX - 2 else 700) for n in range(_COMMANDED)]
+        _append(chain, [_signed(chain, sent, [ADMIN], 0)])
+    yield Attack("answer a request", answer, lambda _: [device])
+    yield Attack("send a request", lambda n: [send(n)])
+    yield Attack("send a request with a large value", lambda n: [send(n, [None] * 8_000)])
+    yield Attack(
+        "transfer with requests",
+        lambda n: [op.transfer_twin(_twin(n), _NAMES[1])],
+        lambda _: [ADMIN, _OTHER_ADMINS[0]],
+    )
+
+
 def _signing_key(name: str) -> SigningKey:
     return SigningKey.load(name.encode().ljust(32, b"~"))
 
@@ -431,7 +465,7 @@ def main() -> None:
         click.echo(f"\nThe slowest blocks at the default limits (goal: under {GOAL_S:.1f} s)\n")
         click.echo("| operation | transactions | KiB | ms | half as many, ms |")
         click.echo("|---|--:|--:|--:|--:|")
-        for attack in (*TWINS, *MODELS, *_consortium(chain)):
+        for attack in joined((*TWINS, *MODELS, *_consortium(chain)), _commands(chain)):
             block = _full_block(chain, attack)
             whole, half = _seconds(chain, block), _seconds(chain, block[: len(block) // 2])
             click.echo(

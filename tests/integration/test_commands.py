@@ -172,6 +172,18 @@ def test_a_request_that_expires_or_is_answered_while_the_device_works_is_not_yie
     assert [each.number for each in requests] == [last]
 
 
+def test_simulations_and_the_past_show_requests(world: World) -> None:
+    created = world.admin.twins.create("pump-0")
+    number = world.send("pump-0", "reboot", within_seconds=3_600)
+    asked = world.admin.twins.get("pump-0")
+    simulation = world.device.simulate(op.answer_command("pump-0", "reboot", number, 1))
+    (difference,) = simulation.differences["pump-0"]
+    assert (difference.key, difference.after) == ("command/reboot/#2", {"value": None, "result": 1})
+    world.device.twins.answer(asked.commands[0])
+    assert world.device.twins.get("pump-0", at=created.height).commands == ()
+    assert world.device.twins.get("pump-0", at=asked.height).commands == asked.commands
+
+
 def test_retiring_ends_the_wait_of_both_sides(world: World) -> None:
     world.admin.twins.create("pump-4")
     number = world.send("pump-4", "reboot", within_seconds=3_600)

@@ -30,6 +30,7 @@ GUIDES = [
     DOCS / name
     for name in (
         "cli.md",
+        "commands.md",
         "demos.md",
         "models.md",
         "proofs.md",

@@ -1547,6 +1547,14 @@ class Transaction:
             lines.append(f"{digits} {row['closes']:d} {row['answered']:d} {row['sender']} {name}")
         self.put(f"command-list/{m.twin_id}", {"requests": "\n".join(lines)})
 
+    def suited(self, model: str, name: str, end: int, value: Any) -> Any:
+        """What is stored for a value that suits a command's request (1) or response (2)."""
+        if not (table := table_of(self.state, model)):
+            return value
+        words, segments = content_at(table, name)
+        need(words[0] == "command" and not segments and (words[end] != "-" or value is None))
+        return None if words[end] == "-" else fitted(table, words[end], value)
+
     def send_command(self, m: Any) -> Event:
         record, sender = get(self.state, f"twin/{m.twin_id}"), self.authors[0].identity
         need(record and not record["retired"] and 0 < m.deadline_us - self.time_us <= 86400 * 10**6)
@@ -1560,6 +1568,7 @@ class Transaction:
         if len(rows) == 48:
             del self.state[min(rows, key=lambda key: rows[key]["closes"])]
         request = {"value": carried(m, "value"), "deadline_us": m.deadline_us, "device": m.device}
+        request["value"] = self.suited(record["model"], m.name, 1, request["value"])
         request |= {"sender": sender, "model": record["model"]}
         request |= {"answered": False, "error": "", "result": None}
         self.put_request(m, record["version"] + 1, request)
@@ -1573,6 +1582,8 @@ class Transaction:
         need(any(self.may(device, WRITE, m.twin_id, record, path) for device in devices))
         self.need_right(WRITE, m.twin_id, record, path)
         answer = {"answered": True, "error": m.error, "result": carried(m, "result")}
+        if not m.error:
+            answer["result"] = self.suited(request["model"], m.name, 2, answer["result"])
         self.put_request(m, m.number, request | answer)
         return self.update(m.twin_id, record, "COMMAND_ANSWERED")
 

@@ -17,6 +17,7 @@ from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import admit, create, put_rule, set_, update
 from tests.unit.node.services.test_proving import DEVICE, Ledger
 from twinledger.client import proofs as ask
+from twinledger.client.operations import send_command
 from twinledger.consensus import Index, Term
 from twinledger.consortium.operations.kind import Context
 from twinledger.ledger import names
@@ -45,6 +46,7 @@ from twinledger.storage.snapshots.install import install_chain
 from twinledger.twins import state_kinds
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.commands import load_list
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import (
@@ -162,6 +164,17 @@ def test_a_new_kind_and_its_index_survive_blocks_and_are_proven(ledger: Ledger):
 def test_a_new_kind_and_its_index_survive_a_snapshot(ledger: Ledger):
     with installed(ledger, snapshot_of(ledger)):
         check_notes(ledger)
+
+
+def test_open_requests_are_proven_from_a_snapshot_without_any_block(ledger: Ledger):
+    deadline_us = ledger.newest.header.time_us + 3_600_000_000
+    ledger.commit(send_command("pump", "motor/start", 5, deadline=deadline_us))
+    with installed(ledger, snapshot_of(ledger)):
+        whole = verify(bundle(ledger, ask.twin("pump")), ledger.genesis.chain_id)
+        assert [each.number for each in load_list(ledger.stored.store, TwinId("pump"))] == [4]
+    (request,) = whole.claim.facts["twin"]["commands"]
+    assert (request["name"], request["number"], request["value"]) == ("motor/start", 4, 5)
+    assert "held request 4 (motor/start) to pump, with no answer" in " ".join(whole.summary)
 
 
 def test_a_new_kind_is_summarized_in_its_own_words_and_only_where_it_occurs(ledger: Ledger):

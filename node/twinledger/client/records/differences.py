@@ -9,6 +9,7 @@ from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PropertyValue
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.twins.commands import command_leaf_key
 from twinledger.twins.state_keys import series_leaf_key
 
 
@@ -29,7 +30,8 @@ class Difference:
             `reported/flow`, `relationship/feeds/tank-1` or `telemetry/temperature`.
         kind: Whether it was added, removed or changed.
         before: Its value in the first state; None if it was added. A relationship's is True; a
-            series' is a map of its `count` and its latest sample's `time` and `value`.
+            series' is a map of its `count` and its latest sample's `time` and `value`; a request's
+            one of its `value` and, once it is answered, its `result` or `error`.
         after: Its value in the second state; None if it was removed.
     """
 
@@ -99,3 +101,10 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
     for series in twin.series:
         key, time = series_leaf_key(series.name), Timestamp(series.latest_us)
         yield key, {"count": series.count, "time": time, "value": series.value}
+    for request in twin.commands:
+        content = {"value": request.value}
+        if request.error is not None:
+            content["error"] = request.error
+        elif request.answered:
+            content["result"] = request.result
+        yield command_leaf_key(request.name, request.number), content

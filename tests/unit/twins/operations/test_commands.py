@@ -4,9 +4,19 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, SECOND_US, UTILITY, Chain, signer
 from tests.unit.execution.test_second_implementation import Both
-from tests.unit.ledger.wire import admit, create, put_rule, put_sign_off, retire, revoke, transfer
+from tests.unit.ledger.wire import (
+    admit,
+    create,
+    migrate,
+    put_rule,
+    put_sign_off,
+    retire,
+    revoke,
+    transfer,
+)
+from tests.unit.twins.models.build import command, component, model, prop
 from twinledger.client import Operation, Value
-from twinledger.client.operations import answer_command, send_command
+from twinledger.client.operations import answer_command, register_model, send_command
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
@@ -55,10 +65,10 @@ def test_a_request_is_numbered_by_the_version_that_it_made_and_keeps_its_answer(
     (done,) = chain.submit(answer_command("pump", "reboot", 2, [1.5]), by=[DEVICE]).events
     assert (asked.kind, asked.version) == ("COMMAND_SENT", 2)
     assert (done.kind, done.version) == ("COMMAND_ANSWERED", 3)
-    (command,) = kept(chain)
-    assert (command.number, command.value, command.sender) == (2, {"delay": 5}, UTILITY.identity)
-    assert (command.answered, command.result, command.error) == (True, [1.5], None)
-    assert command.origin.authors == (DEVICE.identity,)
+    (stored,) = kept(chain)
+    assert (stored.number, stored.value, stored.sender) == (2, {"delay": 5}, UTILITY.identity)
+    assert (stored.answered, stored.result, stored.error) == (True, [1.5], None)
+    assert stored.origin.authors == (DEVICE.identity,)
 
 
 def test_the_owners_admins_and_operators_send_and_others_need_a_grant(chain: Chain):
@@ -173,3 +183,68 @@ def test_a_transfer_drops_the_former_owners_requests_for_good(chain: Chain):
     chain.submit(transfer("pump", "maker"), by=[UTILITY, MAKER])
     assert list(chain.state.scan(b"command")) == []
     assert answered(chain, number, FOREIGN_DEVICE) == "COMMAND_NOT_FOUND"
+
+
+FIRST, SECOND = "dtmi:utility:Pump;1", "dtmi:utility:Pump;2"
+
+
+@pytest.fixture
+def modelled(chain: Chain) -> Chain:
+    """The pump has the first of two models, which differ in the response to `reboot`."""
+    motor = model("dtmi:utility:Motor;1", command("stop"))
+    contents = (component("motor", motor.id), prop("flow", "double"))
+    models = [
+        model(model_id, command("reboot", "double", response), *contents)
+        for model_id, response in ((FIRST, "double"), (SECOND, "string"))
+    ]
+    assert chain.submit(*map(register_model, (motor, *models)), migrate("pump", FIRST)).committed
+    return chain
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "detail"),
+    [
+        ("rebot", 1, "rebot is not defined"),
+        ("flow", 1, "flow is a property"),
+        ("reboot", "now", "reboot/request must be"),
+        ("reboot", None, "not null"),
+        ("motor/stop", 1, "motor/stop has no value in its request"),
+    ],
+)
+def test_a_model_checks_a_requests_name_and_value(
+    modelled: Chain, name: str, value: Value, detail: str
+):
+    refused = send_command("pump", name, value, deadline=modelled.now_us + 1)
+    assert modelled.outcome(refused) == "MODEL_VIOLATION"
+    assert detail in modelled.newest.refusals[0].detail
+
+
+def test_a_sender_who_may_not_read_the_twin_does_not_learn_its_model(modelled: Chain):
+    modelled.submit(put_rule("pump", "member:maker", Permission.COMMAND))
+    assert modelled.outcome(request(modelled, "now"), by=GUESTS[:1]) == "MODEL_VIOLATION"
+    assert FIRST not in modelled.newest.refusals[0].detail
+
+
+def test_a_model_without_values_takes_none_and_an_error_always_fits(modelled: Chain):
+    def outcome(name: str, number: int, result: Value = None, error: str | None = None) -> str:
+        answer = answer_command("pump", name, number, result, error=error)
+        return modelled.outcome(answer, by=[DEVICE])
+
+    stop = sent(modelled, send_command("pump", "motor/stop", deadline=modelled.now_us + 1))
+    reboot = sent(modelled, request(modelled, 1))
+    assert (outcome("motor/stop", stop, 1), outcome("reboot", reboot)) == ("MODEL_VIOLATION",) * 2
+    assert outcome("motor/stop", stop) == outcome("reboot", reboot, error="no") == "COMMITTED"
+
+
+def test_an_answer_is_checked_against_the_model_of_its_request(modelled: Chain):
+    def outcomes(number: int, *results: Value) -> list[str]:
+        answers = [answer_command("pump", "reboot", number, each) for each in results]
+        return [modelled.outcome(each, by=[DEVICE]) for each in answers]
+
+    before = sent(modelled, request(modelled, 5))
+    assert modelled.submit(migrate("pump", SECOND)).committed
+    after = sent(modelled, request(modelled, 5))
+    assert outcomes(before, "up", 7) == outcomes(after, 7, "up") == ["MODEL_VIOLATION", "COMMITTED"]
+    assert (
+        repr([(each.value, each.result) for each in kept(modelled)]) == "[(5.0, 7.0), (5.0, 'up')]"
+    )
