@@ -32,11 +32,12 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.ledger.json_form import to_json
-from twinledger.v1 import ledger_service_pb2, twin_service_pb2
+from twinledger.v1 import ledger_service_pb2, model_pb2, twin_service_pb2
 
 Answer = TypeVar("Answer")
 KEPT = 6
 PUMP = "pump-7"
+TANK = "dtmi:utility:Tank;1"
 BOTH = pytest.mark.parametrize("verify", [True, False], ids=["proven", "plain"])
 
 
@@ -73,7 +74,11 @@ class World:
         for name in ("some", "former"):
             who = self.people[name]
             await ledger.identities.admit(who.name, who.public_key, Role.OPERATOR)
-        await ledger.twins.create("tank-1")
+        level: Any = {"name": "level", "property": {"quantity": {"schema": {"standard": "double"}}}}
+        await ledger.submit(
+            op.register_model(model_pb2.Model(id=TANK, dtdl_version=3, contents=[level])),
+            op.create_twin("tank-1", model=TANK, set={"level": 5}),
+        )
         for operation in (
             op.create_twin(PUMP, set={"flow": 1.5, "secret": "a"}, observed_at=10),
             op.update_twin(PUMP, set={"flow": 3}, increment={"starts": 1}, observed_at=30),
@@ -129,6 +134,13 @@ def test_every_height_gives_the_twin_as_it_was_read_then(world: World, verify: b
         return [await ledger.twins.get(PUMP, at=each.height) for each in world.states]
 
     assert repr(world.ask(read, verify=verify)) == repr(world.states)
+
+
+@BOTH
+def test_a_rebuilt_twin_has_the_values_that_its_model_made(world: World, verify: bool) -> None:
+    height = world.pruned.height
+    tank = world.ask(lambda ledger: ledger.twins.get("tank-1", at=height), verify=verify)
+    assert repr(tank.reported) == "{'level': 5.0}"
 
 
 @BOTH
