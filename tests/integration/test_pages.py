@@ -36,6 +36,7 @@ GUIDES = [
         "proofs.md",
         "sdk.md",
         "telemetry.md",
+        "time-travel.md",
         "what-if.md",
     )
 ]

@@ -32,6 +32,7 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.ledger.json_form import to_json
+from twinledger.proofs.checking.rendering import time_text
 from twinledger.v1 import ledger_service_pb2, model_pb2, twin_service_pb2
 
 Answer = TypeVar("Answer")
@@ -285,9 +286,11 @@ def test_the_command_line_shows_a_difference_as_a_table_or_json(
 
 
 def test_get_and_prove_take_a_time_in_one_spelling(world: World, tmp_path: Path) -> None:
-    time = Timestamp(world.times[world.kept.height]).to_datetime().isoformat()
+    time_us = world.times[world.kept.height]
+    time = time_text(time_us)  # as the commands print it, without microseconds
+    height = max(number for number, each in world.times.items() if each // 1000 <= time_us // 1000)
     for command in (["get"], ["prove", "--out", tmp_path / "proof"]):
         printed = run(world, tmp_path, *command, PUMP, "--at", time, "--json").stdout
-        assert json.loads(printed)["height"] == world.kept.height
+        assert json.loads(printed)["height"] == height
     assert "before the ledger began" in run(world, tmp_path, "get", PUMP, "--at", "now-2h").stderr
     assert "they begin at 0" in run(world, tmp_path, "get", PUMP, "--at", "-1").stderr

@@ -24,7 +24,7 @@ from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import ParsedOperation, read_operation
 from twinledger.twins.reading import find_twin, load_twin
-from twinledger.twins.records import Origin, TwinRecord
+from twinledger.twins.records import Origin, TwinRecord, leaf_origin
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import Readers, kind_of, leaf_position, twin_leaves
 from twinledger.twins.totals import TOTALS
@@ -156,7 +156,10 @@ class ByDeviceTime:
         if time_us > self._time_us:
             return
         self._exists = True
-        _merge(self._records, {k: v for k, v in changes.items() if self._claims(k, time_us)})
+        for key, raw in changes.items():
+            # A migration converts a value without observing it anew: the origin stays.
+            if self._claims(key, time_us if raw is None else leaf_origin(raw).effective_time_us):
+                _merge(self._records, {key: raw})
         for name in _OWN_FIELDS:
             content = getattr(after, name)
             if content != getattr(before or after, name) and self._claims(name, time_us):
@@ -170,9 +173,11 @@ class ByDeviceTime:
         return _rebuilt(record, self._records)
 
     def _claims(self, part: bytes | str, time_us: int) -> bool:
-        """Notes a write of a part, and returns whether it is the latest."""
-        latest_us = self._written_us[part] = max(time_us, self._written_us.get(part, time_us))
-        return time_us == latest_us
+        """Returns whether a write is the latest of its part that counts, and if so notes it."""
+        counts = self._written_us.get(part, time_us) <= time_us <= self._time_us
+        if counts:
+            self._written_us[part] = time_us
+        return counts
 
 
 def _context(update: Update) -> Context:

@@ -328,10 +328,10 @@ def relationship_origin(raw: bytes) -> Origin:
     return Origin.read(split_leaf(RELATIONSHIP_FORM, raw)[0])
 
 
-def written_height(raw: bytes) -> int:
-    """Returns the height of the block that wrote a leaf's record, or raises DATA_DAMAGED."""
+def leaf_origin(raw: bytes) -> Origin:
+    """Returns the origin in the record of any of a twin's leaves, or raises DATA_DAMAGED."""
     match decode_leaf(raw):
         case {"origin": origin}:
-            return Origin.read(origin).height
+            return Origin.read(origin)
         case _:
             raise LedgerError(Code.DATA_DAMAGED, "the record of a twin's leaf")

@@ -29,6 +29,7 @@ from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import twin_leaves
 from twinledger.twins.totals import HOUR_US
+from twinledger.v1.model_pb2 import Model
 from twinledger.v1.telemetry_pb2 import Record
 
 PUMP = TwinId("pump-7")
@@ -95,8 +96,8 @@ def test_every_kind_of_update_rebuilds_what_execution_stored() -> None:
     assert replayed == {name for name, kind in KINDS.items() if isinstance(kind, TwinOperationKind)}
 
 
-def history(*operations: op.Operation) -> list[Update]:
-    chain = RecordingChain()
+def history(*operations: op.Operation, chain: RecordingChain | None = None) -> list[Update]:
+    chain = chain or RecordingChain()
     for operation in operations:
         assert chain.submit(operation, by=[UTILITY, MAKER]).committed
     return [update for twin_id, update in chain.updates if twin_id == PUMP]
@@ -202,3 +203,27 @@ def test_memory_does_not_grow_with_the_history(fold: ByBlockTime | ByDeviceTime)
         fold.add(update)
         sizes.append(len(pickle.dumps(fold)))
     assert sizes[-1] < sizes[10] + 50
+
+
+def test_a_migration_does_not_make_the_values_that_it_converts_newer() -> None:
+    flow: Any = {"name": "flow", "property": {"quantity": {"schema": {"standard": "double"}}}}
+    model, chain = (
+        Model(id="dtmi:utility:Pump;1", dtdl_version=3, contents=[flow]),
+        RecordingChain(),
+    )
+    migration: Any = {"twin_id": PUMP, "model": model.id, "value_bytes": 9}
+    updates = history(
+        op.register_model(model),
+        op.create_twin(PUMP, set={"flow": 1}, observed_at=1),
+        op.Operation(migrate_twin=migration | {"properties": ["reported/flow"]}),
+        op.update_twin(PUMP, set={"flow": 2}, observed_at=2),
+        chain=chain,
+    )
+    fold, flows = ByDeviceTime(PUMP, START_US), []
+    fold.models.update(chain.state.scan(COMPILED_MODELS))
+    for update in updates:
+        fold.add(update)
+        twin = fold.twin()
+        assert twin is not None
+        flows.append(twin_with_leaves(*twin, 0, partial=False).reported["flow"])
+    assert repr(flows) == "[1, 1.0, 2.0]"

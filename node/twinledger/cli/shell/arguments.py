@@ -15,6 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 
 _RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
 _DURATION: Final = re.compile(r"(?P<count>[1-9][0-9]{0,4})(?P<unit>[smhd])")
+_MILLISECONDS: Final = re.compile(r"\.[0-9]{3}[Z+-]")
 _SECONDS_OF_UNIT: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 
 
@@ -112,7 +113,8 @@ def moment_of(
         return number
     if text.removeprefix("-").isdecimal():
         raise click.BadParameter(f"{text} is not a block number (height): they begin at 0")
-    return Timestamp(number)
+    # Commands print times to the millisecond; a block's printed time must mean that block.
+    return Timestamp(number + 999 if _MILLISECONDS.search(text) else number)
 
 
 def seconds_of(_ctx: click.Context, _parameter: click.Parameter, text: str) -> int:

@@ -69,6 +69,8 @@ def get(
         print_json(twin)
     else:
         _print_twin(twin, units, full)
+        if device_time:
+            click.echo(f"\nBy the devices' time, from the updates up to version {twin.version}.")
         _note_partial(twin)
 
 

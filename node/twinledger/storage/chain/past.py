@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.twins.records import written_height
+from twinledger.twins.records import leaf_origin
 
 
 def check_kept(chain: ChainReader, height: int) -> None:
@@ -56,4 +56,4 @@ class PastLeaves:
 
     def _existed(self, raw: bytes) -> bool:
         """Returns False for a leaf that a later block created: only its origin reveals that."""
-        return written_height(raw) <= self.height
+        return leaf_origin(raw).height <= self.height

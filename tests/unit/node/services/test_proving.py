@@ -230,6 +230,19 @@ def test_the_absence_of_a_twin_is_proven_only_to_readers_of_every_twin(ledger: L
     assert ledger.ask(AUDITOR, ask.absent("never-1")).kind == "absent"
 
 
+def test_after_a_transfer_the_past_is_proven_to_the_new_owners_people_only(tmp_path: Path):
+    ledger, former = Ledger(tmp_path), signer("utility/operator")
+    ledger.commit(admit(former.identity, former.key.public_key, Role.OPERATOR), create("sold-1"))
+    past = ask.readable_twin("sold-1", at=ledger.newest.header.height)
+    ledger.commit(admit(OTHER.identity, OTHER.key.public_key, Role.OPERATOR), by=MAKER)
+    assert ledger.ask(former, past).kind == "twin"
+    ledger.submit(operations.transfer_twin("sold-1", "maker"), by=[UTILITY, MAKER])
+    assert ledger.ask(OTHER, past).kind == "twin"
+    with refused(Code.TWIN_NOT_FOUND):
+        ledger.ask(former, past)
+    ledger.stored.close()
+
+
 def test_that_a_twin_did_not_exist_yet_is_not_proven_with_a_neighbour(ledger: Ledger):
     height, young = ledger.newest.header.height, [f"young-{number}" for number in range(8)]
     readable = operations.rule("member:maker", [Permission.READ])
