@@ -26,7 +26,7 @@ from twinledger.twins.operations.registry import ParsedOperation, read_operation
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.records import Origin, TwinRecord, leaf_origin
 from twinledger.twins.state_keys import twin_key
-from twinledger.twins.state_kinds import Readers, kind_of, leaf_position, twin_leaves
+from twinledger.twins.state_kinds import COMMAND, Readers, kind_of, leaf_position, twin_leaves
 from twinledger.twins.totals import TOTALS
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1.operation_pb2 import Operation
@@ -160,6 +160,8 @@ class ByDeviceTime:
             # A migration converts a value without observing it anew: the origin stays.
             if self._claims(key, time_us if raw is None else leaf_origin(raw).effective_time_us):
                 _merge(self._records, {key: raw})
+                if raw is None and key.startswith(COMMAND.prefix):  # its number never recurs
+                    del self._written_us[key]
         for name in _OWN_FIELDS:
             content = getattr(after, name)
             if content != getattr(before or after, name) and self._claims(name, time_us):

@@ -9,7 +9,14 @@ from typing import Any
 import pytest
 
 from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain, replace_effect
-from tests.unit.execution.twin_traffic import LIMITS, TwinTraffic, populated
+from tests.unit.execution.twin_traffic import (
+    LIMITS,
+    VERSIONS,
+    MigrationTraffic,
+    ModelTraffic,
+    TwinTraffic,
+    populated,
+)
 from tests.unit.ledger.refusals import refused
 from twinledger.client import operations as op
 from twinledger.client.reading.proven_records import twin_with_leaves
@@ -24,6 +31,7 @@ from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.node.services.updates import updates_of
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.models.records import COMPILED_MODELS
+from twinledger.twins.operations.commands import KEPT_MAX
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.reading import load_twin
@@ -64,16 +72,22 @@ def comparable(twin: Rebuilt | None) -> object:
     return record, [(leaf.key, leaf.record) for leaf in twin.leaves]
 
 
-def compare_at_every_height(seed: int) -> Iterator[str]:
+TRAFFIC = {TwinTraffic: (12, 25), ModelTraffic: (15, 10), MigrationTraffic: (25, 3)}
+"""The number of blocks, and of transactions in each."""
+
+
+def compare_at_every_height(kind: type[TwinTraffic], seed: int) -> Iterator[str]:
     """Yields the kind of every update that was replayed."""
-    chain, traffic = RecordingChain(), TwinTraffic(seed)
+    chain, traffic, (blocks, transactions) = RecordingChain(), kind(seed), TRAFFIC[kind]
     populated(chain)
     sign_off = {"path": "reported", "permissions": [2], "required": 1, "parties": ["member:maker"]}
     fields: Any = {"twin_id": "t0", "sign_off": sign_off}  # the traffic seldom finds one to delete
     assert chain.submit(op.Operation(put_sign_off=fields)).committed
+    if kind is MigrationTraffic:
+        assert chain.submit(*map(op.register_model, VERSIONS)).committed
     rebuilt: dict[TwinId, ByBlockTime] = {}
-    for _ in range(12):
-        chain.newest = chain.execute(traffic.block(chain, 25))
+    for _ in range(blocks):
+        chain.newest = chain.execute(traffic.block(chain, transactions))
         chain.state.take(chain.newest)
         for twin_id, update in chain.updates:
             fold = rebuilt.setdefault(twin_id, ByBlockTime(twin_id))
@@ -85,15 +99,19 @@ def compare_at_every_height(seed: int) -> Iterator[str]:
             assert comparable(each.twin()) == comparable(chain.stored(twin_id))
 
 
-@pytest.mark.parametrize("seed", range(3))
-def test_the_updates_rebuild_what_execution_stored_at_every_height(seed: int) -> None:
-    assert len(list(compare_at_every_height(seed))) > 10
+@pytest.mark.parametrize("kind", TRAFFIC)
+def test_the_updates_rebuild_what_execution_stored_at_every_height(kind: type[TwinTraffic]) -> None:
+    assert len(list(compare_at_every_height(kind, 0))) > 10
 
 
 @pytest.mark.full
 def test_every_kind_of_update_rebuilds_what_execution_stored() -> None:
-    replayed = {kind for seed in range(3, 50) for kind in compare_at_every_height(seed)}
-    assert replayed == {name for name, kind in KINDS.items() if isinstance(kind, TwinOperationKind)}
+    missing = {name for name, kind in KINDS.items() if isinstance(kind, TwinOperationKind)}
+    for seed in range(1, 100):
+        missing -= {name for kind in TRAFFIC for name in compare_at_every_height(kind, seed)}
+        if seed >= 20 and not missing:
+            break
+    assert not missing, "twin_traffic.py never commits these"
 
 
 def history(*operations: op.Operation, chain: RecordingChain | None = None) -> list[Update]:
@@ -194,23 +212,27 @@ def test_samples_count_by_their_own_times() -> None:
         assert (series.count, series.latest_us, series.value) == (count, latest, latest / 2)
 
 
-@pytest.mark.parametrize("fold", [ByBlockTime(PUMP), ByDeviceTime(PUMP, START_US)])
+@pytest.mark.parametrize("fold", [ByBlockTime(PUMP), ByDeviceTime(PUMP, 2 * START_US)])
 def test_memory_does_not_grow_with_the_history(fold: ByBlockTime | ByDeviceTime) -> None:
     change = op.update_twin(PUMP, increment={"starts": 1})
-    later = [each for hour in range(40) for each in (change, recording(hour * HOUR_US))]
+    chain = RecordingChain()
+    assert chain.submit(op.create_twin(PUMP)).committed
+    for hour in range(2 * KEPT_MAX + 4):
+        time_us = chain.now_us + 1
+        command = op.send_command(PUMP, "stop", deadline=time_us + 1)
+        chain.append(chain.sign(change, recording(hour * HOUR_US), command), time_us=time_us)
     sizes = []
-    for update in history(op.create_twin(PUMP), *later):
+    for _, update in chain.updates:
         fold.add(update)
         sizes.append(len(pickle.dumps(fold)))
-    assert sizes[-1] < sizes[10] + 50
+    assert len(sizes) > 6 * KEPT_MAX
+    assert sizes[-1] < sizes[len(sizes) // 2] + 500  # numbers get longer
 
 
 def test_a_migration_does_not_make_the_values_that_it_converts_newer() -> None:
     flow: Any = {"name": "flow", "property": {"quantity": {"schema": {"standard": "double"}}}}
-    model, chain = (
-        Model(id="dtmi:utility:Pump;1", dtdl_version=3, contents=[flow]),
-        RecordingChain(),
-    )
+    model = Model(id="dtmi:utility:Pump;1", dtdl_version=3, contents=[flow])
+    chain = RecordingChain()
     migration: Any = {"twin_id": PUMP, "model": model.id, "value_bytes": 9}
     updates = history(
         op.register_model(model),

@@ -258,7 +258,7 @@ def _visible_twin(visibility: Visibility, leaves: SortedState, twin: TwinRecord)
     )
     recorded = series(leaves, twin.twin_id)
     readable = [each for each in recorded if visibility.reads_series(twin.twin_id, each.name)]
-    requests = commands(visibility.state, twin.twin_id)
+    requests = commands(leaves, twin.twin_id)
     visible = (seen, related, readable, visibility.commands(twin.twin_id, requests))
     message = twin_message(twin, *visible)
     message.partial = sum(map(len, visible)) < sum(map(len, (every, edges, recorded, requests)))
