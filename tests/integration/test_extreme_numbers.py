@@ -3,6 +3,7 @@
 Random messages seldom get this far: a history, for example, is read only for an existing twin.
 """
 
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -13,7 +14,7 @@ from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescri
 from google.protobuf.message import Message
 
 from tests.integration.single_node import SingleNode
-from tests.integration.test_fuzz import ANSWERED, PEER_METHODS, Target, right
+from tests.integration.test_fuzz import ANSWERED, PATIENCE_S, PEER_METHODS, Target, right
 from tests.integration.test_strangers import METHODS
 from tests.unit.ledger.wire import create, relate, set_, update
 from twinledger.ledger.limits import Limits
@@ -94,17 +95,26 @@ def throw_extremes(
     target: Target, methods: list[MethodDescriptor], known: dict[str, Any]
 ) -> list[str]:
     """Sends all of them, and returns the answers that are wrong."""
-    with ThreadPoolExecutor(8) as pool:
-        thrown = [
-            (f"{method.name}: {what}", pool.submit(target.throw, method, [raw]))
-            for method in methods
-            if method.name not in _SKIPPED
-            for message in meaningful(method.input_type, _MEANING | known)
-            for what, raw in at_extremes(message)
-        ]
-        assert any(each.result() == ANSWERED for _, each in thrown)
-        assert len(thrown) > 50
-        return [f"{what}: {each.result()}" for what, each in thrown if not right(each.result())]
+    requests = [
+        (f"{method.name}: {what}", method, raw)
+        for method in methods
+        if method.name not in _SKIPPED
+        for message in meaningful(method.input_type, _MEANING | known)
+        for what, raw in at_extremes(message)
+    ]
+    assert len(requests) > 50
+    # On a busy machine every call may run out of time, which tests nothing: then wait longer.
+    for patience_s in (PATIENCE_S, 5 * PATIENCE_S, 25 * PATIENCE_S):
+        with ThreadPoolExecutor(8) as pool:
+            thrown = [
+                (what, pool.submit(target.throw, method, [raw], patience_s))
+                for what, method, raw in requests
+            ]
+        outcomes = [(what, call.result()) for what, call in thrown]
+        wrong = [f"{what}: {outcome}" for what, outcome in outcomes if not right(outcome)]
+        if wrong or any(outcome == ANSWERED for _, outcome in outcomes):
+            return wrong
+    raise AssertionError(f"no request was answered: {Counter(each for _, each in outcomes)}")
 
 
 def test_no_extreme_number_from_a_client_causes_an_internal_error(tmp_path: Path) -> None:
