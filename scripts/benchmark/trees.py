@@ -21,11 +21,11 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from twinledger.execution.overlay import Overlay
 from twinledger.execution.results import Execution
 from twinledger.execution.trees import update_trees
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import IdentityName, MemberName, Section, TwinId
+from twinledger.ledger.state import Overlay
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.ledger.trees.state_tree import TreeUpdate

@@ -6,8 +6,7 @@ every rule is checked again here.
 
 Read in this order: ``results`` (input and output), ``step`` (the one function that executes a
 block), ``transaction`` and ``prepare`` (the checks that need no state, which may run ahead in
-threads), ``work`` (how much fits a block), ``judge`` and ``checks`` (one transaction), ``overlay``
-(uncommitted changes), ``faults`` (which errors refuse a transaction and which stop the node) and
-``trees`` (the Merkle trees). ``rebuilding`` applies one twin's updates again, for readers of the
-past. The operations themselves are in ``twins.operations`` and ``consortium.operations``.
+threads), ``work`` (how much fits a block), ``judge`` and ``checks`` (one transaction), ``faults``
+(which errors refuse a transaction and which stop the node) and ``trees`` (the Merkle trees). The
+operations themselves are in ``twins.operations`` and ``consortium.operations``.
 """

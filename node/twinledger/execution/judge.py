@@ -9,7 +9,6 @@ from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.kind import Context
 from twinledger.execution.checks import check_chain, check_signers, check_time
 from twinledger.execution.faults import OwnState
-from twinledger.execution.overlay import Overlay
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Consumed, Fault, Update
 from twinledger.execution.transaction import Transaction
@@ -23,6 +22,7 @@ from twinledger.ledger.receipt import (
     Refusal,
     stored_detail,
 )
+from twinledger.ledger.state import Overlay
 from twinledger.ledger.transaction import TransactionId
 
 

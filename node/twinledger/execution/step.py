@@ -19,7 +19,6 @@ from twinledger.consortium.members import (
 from twinledger.consortium.recovery.opening import open_epoch
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
-from twinledger.execution.overlay import Overlay
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.execution.results import Block, Execution, Parent, StateReader
 from twinledger.execution.trees import update_trees
@@ -29,7 +28,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import NOT_CONSUMED
-from twinledger.ledger.state import StateView
+from twinledger.ledger.state import Overlay, StateView
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate, update
 from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from twinledger.execution.overlay import Overlay
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import Overlay
 from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate, update
 from twinledger.ledger.trees.state_tree_page import Branch, Page, PageKey
 from twinledger.twins.reading import load_twin

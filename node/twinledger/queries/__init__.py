@@ -1,7 +1,6 @@
-"""Queries over the graph of twins. There is one: `trace`.
+"""Pure functions that answer questions about twins from what the caller has read.
 
-A query is a pure function over two callables from the caller, which return the relationships out
-of and into one twin. So a query about a small neighbourhood never loads the whole graph, and it
-works at any height that the caller can read. Nothing here opens a store, checks access rights, or
-knows what a relationship means.
+``trace`` follows relationships through two callables, which return those out of and into one twin,
+so a query about a small neighbourhood never loads the whole graph. ``rebuilding`` computes a twin
+as it was from its updates. Nothing here opens a store or checks access rights.
 """

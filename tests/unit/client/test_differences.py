@@ -5,6 +5,7 @@ from dataclasses import fields, replace
 import pytest
 
 from twinledger.client import (
+    Command,
     Origin,
     Property,
     PropertyValue,
@@ -70,6 +71,14 @@ def test_a_series_differs_by_its_count_or_its_latest_sample() -> None:
     last = {"time": {"$time_us": 20}, "value": 1.5}
     assert rows(replace(BARE, series=(heat,)), replace(BARE, series=(late,))) == [
         ("telemetry/heat", "changed", {"count": 2, **last}, {"count": 3, **last})
+    ]
+
+
+def test_a_command_differs_once_it_is_answered() -> None:
+    sent = Command("pump-7", 2, "stop", 5, "utility/admin", 9, None, False, None, None, ORIGIN)
+    failed = replace(sent, answered=True, error="stuck")
+    assert rows(replace(BARE, commands=(sent,)), replace(BARE, commands=(failed,))) == [
+        ("command/stop/#2", "changed", {"value": 5}, {"value": 5, "error": "stuck"})
     ]
 
 

@@ -20,10 +20,10 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.storing import check_quorum, find_endorsement
 from twinledger.consortium.witnesses import eligible_keys, witness_set
-from twinledger.execution.overlay import Overlay
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
+from twinledger.ledger.state import Overlay
 from twinledger.twins.policy import Policy
 from twinledger.twins.reading import properties, relationships, twins
 from twinledger.twins.state_kinds import StateLeafKind, kind_of

@@ -15,11 +15,11 @@ from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.wire import microseconds
-from twinledger.execution.rebuilding import ByBlockTime, ByDeviceTime, ModelNeededError, Update
 from twinledger.ledger import names
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking.rendering import time_text
+from twinledger.queries.rebuilding import ByBlockTime, ByDeviceTime, ModelNeededError, Update
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 Moment: TypeAlias = int | datetime | Timestamp

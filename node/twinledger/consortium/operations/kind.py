@@ -72,7 +72,7 @@ class Context(NamedTuple):
         transaction_index: The transaction's position in the block.
         operation_index: The operation's position in the transaction.
         replayed: Whether the ledger has committed the operation, and a reader applies it again to
-            rebuild its twin (``execution.rebuilding``). The state then holds only that twin and
+            rebuild its twin (``queries.rebuilding``). The state then holds only that twin and
             the authors only their names, so checks that need more must be left out.
     """
 

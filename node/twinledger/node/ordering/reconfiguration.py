@@ -21,8 +21,8 @@ from twinledger.consortium.configuration import (
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.opening import open_epoch
 from twinledger.execution.faults import OwnState
-from twinledger.execution.overlay import Overlay
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.state import Overlay
 from twinledger.node.ordering.replica import Replica
 from twinledger.storage.chain.store import ChainStore
 

@@ -18,7 +18,6 @@ from twinledger.consortium.storing import DEAD_MEMBERS
 from twinledger.execution.checks import check_signers
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
-from twinledger.execution.overlay import Overlay
 from twinledger.execution.prepare import Prepared, read_transaction
 from twinledger.execution.transaction import check_key_proofs
 from twinledger.ledger import names
@@ -27,7 +26,7 @@ from twinledger.ledger.keys import SIGNATURE_SIZE
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.state import SortedState
+from twinledger.ledger.state import Overlay, SortedState
 from twinledger.ledger.transaction import SALT_SIZE, Author, TransactionId, assemble, build_body
 from twinledger.ledger.wire import read_message
 from twinledger.node.ordering.submission import Settled

@@ -12,13 +12,13 @@ from typing import Final, TypeVar
 
 from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY, consortium_hash
-from twinledger.execution.overlay import Overlay
 from twinledger.ledger import domains
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, decode_refusals
+from twinledger.ledger.state import Overlay
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate, update

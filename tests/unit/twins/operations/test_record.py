@@ -9,11 +9,11 @@ import pytest
 from tests.unit.execution.chain import MAKER, SECOND_US, START_US, Chain, MemoryState, signer
 from tests.unit.ledger.wire import admit, batch, create, put_rule, record, retire
 from tests.unit.twins.models.build import enum, model, prop, telemetry
-from twinledger.execution.overlay import Overlay
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
+from twinledger.ledger.state import Overlay
 from twinledger.ledger.values import to_wire
 from twinledger.twins import reading
 from twinledger.twins.access_rules import Permission

@@ -14,11 +14,11 @@ from typing import Any, Final, NamedTuple
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.kind import Context
-from twinledger.execution.overlay import Overlay
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES, Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
+from twinledger.ledger.state import Overlay
 from twinledger.ledger.untrusted import quoted
 from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.kind import TwinOperationKind

@@ -22,13 +22,13 @@ from twinledger.client import operations as op
 from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.consensus import EntryKind
-from twinledger.execution.rebuilding import ByBlockTime, ByDeviceTime, Rebuilt, Update
 from twinledger.execution.results import Execution
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.node.services.updates import updates_of
+from twinledger.queries.rebuilding import ByBlockTime, ByDeviceTime, Rebuilt, Update
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.commands import KEPT_MAX
