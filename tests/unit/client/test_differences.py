@@ -90,6 +90,7 @@ def test_all_of_a_new_twin_is_added() -> None:
 
 
 def test_every_field_of_a_twin_is_compared_or_left_out_on_purpose() -> None:
-    compared = {"owner", "model", "retired", "successor", "properties", "relationships", "series"}
+    compared = {"owner", "model", "retired", "successor", "properties", "relationships"}
+    compared |= {"series", "commands"}
     left_out = {"id", "version", "history_head", "height", "partial"}
     assert {each.name for each in fields(Twin)} == compared | left_out
