@@ -28,7 +28,17 @@ from tests.integration.test_state_sync import (
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import batch, record
 from twinledger.cli.commands import root
-from twinledger.client import Code, Identity, Ledger, Permission, Profile, Role, connect, proofs
+from twinledger.client import (
+    Code,
+    Identity,
+    Ledger,
+    LedgerError,
+    Permission,
+    Profile,
+    Role,
+    connect,
+    proofs,
+)
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis
@@ -127,6 +137,8 @@ async def pruned_node(folder: Path, samples: list[Sample]) -> AsyncIterator[Gene
 async def compare_every_hour(ledger: Ledger, samples: list[Sample]) -> None:
     with refused(Code.PRUNED):
         await ledger.block(2)
+    with pytest.raises(LedgerError, match=r"PRUNED.* in the hour 2013-12-02T21:00Z are gone"):
+        await ledger.twins.samples("machine", "temperature")
     start, end = (samples[at][0] // HOUR_US * HOUR_US for at in (0, -1))
     hours = ledger.twins.hourly_totals("machine", "temperature", start, end + HOUR_US)
     by_hour = groupby(samples, key=lambda sample: sample[0] // HOUR_US)

@@ -4,6 +4,7 @@ import random
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -20,11 +21,14 @@ from twinledger.client import (
     Identity,
     LedgerError,
     Permission,
+    Profile,
     Role,
     Samples,
     connect_sync,
     operations,
 )
+from twinledger.ledger.names import TwinId
+from twinledger.node.services.updates import Updates
 from twinledger.twins.totals import HOUR_US
 
 EIGHT_US = 1_700_035_200_000_000
@@ -188,14 +192,17 @@ def test_a_failed_import_names_its_line(world: World) -> None:
 
 
 @pytest.mark.full
-def test_histories_and_watches_of_the_largest_records_fit_their_messages(world: World) -> None:
-    count = 70_000  # 70 MB, more than an answer may have
+def test_histories_and_watches_of_the_largest_records_come_in_bounded_messages(world: World):
+    node, count = world.liar.node, 10_000  # 10 MB, more than a page
     large = Samples([EIGHT_US] * count, [random.Random(0).randbytes(1_000)] * count)
-    with world.connected() as ledger:
+    with connect_sync(profile=Profile.of_genesis(node.genesis), identity=world.admin) as ledger:
         created = ledger.twins.create("camera")
-        receipts = ledger.twins.record("camera", {"image": large})
+        versions = range(2, 2 + len(ledger.twins.record("camera", {"image": large})))
         assert ledger.twins.samples("camera", "image") == large
-        assert sum(1 for _ in ledger.twins.history("camera")) == 1 + len(receipts)
-        for update in ledger.watch("camera", after=created.cursor):
-            if update.version > len(receipts):
-                break
+        assert [each.version for each in ledger.twins.history("camera")] == [1, *versions]
+        watched = islice(ledger.watch("camera", after=created.cursor), len(versions))
+        assert [each.version for each in watched] == [*versions]
+    chain = node.node.resources.stores.chain
+    with chain.snapshot() as state:
+        page = Updates(chain).history(state, TwinId("camera"), 1, 500)
+    assert len(page) < len(versions)

@@ -5,6 +5,7 @@ signed again only when it is certain that their first transaction has no effect:
 it, or it expired.
 """
 
+import math
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -239,10 +240,11 @@ def _batch(twin_id: str, series: str, samples: Samples, limits: Limits) -> _Batc
     return _Batch(twin_id, samples, message, operation.ByteSize() + 4, work)
 
 
-def _fits(size: int, work: int, limits: Limits) -> bool:
-    return (
-        size + _ENVELOPE_BYTES <= limits.max_transaction_bytes
-        and work * _SHARE_OF_BLOCK <= limits.max_block_work
+def _share(size: int, work: int, limits: Limits) -> float:
+    """Returns how many transactions so many bytes and so much work fill."""
+    return max(
+        size / (limits.max_transaction_bytes - _ENVELOPE_BYTES),
+        work * _SHARE_OF_BLOCK / limits.max_block_work,
     )
 
 
@@ -257,11 +259,12 @@ def _fitting_batches(
     """Cuts a batch further, until each part fits a transaction."""
     for part in _parts(samples, 1 + len(samples) * _SAMPLE_BYTES // limits.max_transaction_bytes):
         batch = _batch(twin_id, series, part, limits)
-        if len(part) == 1 or _fits(batch.size, batch.work, limits):
+        share = _share(batch.size, batch.work, limits)
+        if len(part) == 1 or share <= 1:
             yield batch
         else:
-            for half in _parts(part, 2):
-                yield from _fitting_batches(twin_id, series, half, limits)
+            for smaller in _parts(part, math.ceil(share * 1.05)):  # each repeats the fixed costs
+                yield from _fitting_batches(twin_id, series, smaller, limits)
 
 
 def _transactions(batches: Iterable[_Batch], limits: Limits) -> Iterator[list[_Batch]]:
@@ -270,7 +273,8 @@ def _transactions(batches: Iterable[_Batch], limits: Limits) -> Iterator[list[_B
     twins = set[str]()
     for batch in batches:
         has_operation = batch.twin_id in twins or len(twins) < limits.max_operations
-        if packed and not (has_operation and _fits(size + batch.size, work + batch.work, limits)):
+        fits = _share(size + batch.size, work + batch.work, limits) <= 1
+        if packed and not (has_operation and fits):
             yield packed
             packed, size, work, twins = [], 0, 0, set()
         packed.append(batch)
