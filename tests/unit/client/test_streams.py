@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import aclosing
+from typing import Any
 
 import pytest
 
@@ -26,6 +27,24 @@ async def test_watching_begins_after_a_cursor(node: FakeNode, identity: Identity
     assert update.version == 2
     assert update.cursor == Cursor(2, 0)
     assert list(node.reads[0].twin_ids) == ["pump-7"]
+
+
+@looped
+async def test_closing_a_watch_ends_its_call_at_the_node(
+    node: FakeNode, identity: Identity, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    calls, reached = list[Any](), FakeLedger.reached
+
+    def noting(ledger: FakeLedger, height: int, context: Any) -> bool:
+        calls.append(context)
+        return reached(ledger, height, context)
+
+    async with connect(node.address, insecure=True, verify=False, identity=identity) as ledger:
+        await ledger.twins.update("pump-7", set={"flow": 1.0})
+        monkeypatch.setattr(FakeLedger, "reached", noting)
+        async with aclosing(ledger.watch("pump-7", after=Cursor(0, 0))) as updates:
+            await anext(updates)
+        await until(lambda: not calls[0].is_active())
 
 
 @looped

@@ -3,8 +3,11 @@
 import asyncio
 import math
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any, Final, TypeAlias, TypeVar
+
+from grpc.aio import UnaryStreamCall
 
 from twinledger.client.connection.attempts import Deadline, Pauses, Refusals
 from twinledger.client.connection.failures import end_if_cancelled, from_answer
@@ -30,7 +33,8 @@ _WHOLE_BLOCK: Final = 2**32 - 1
 """A cursor index after every transaction that a block can hold."""
 
 
-BlockStream = AsyncIterator[ledger_service_pb2.StreamBlocksResponse]
+Stream: TypeAlias = "UnaryStreamCall[Any, Message]"
+BlockStream: TypeAlias = "Stream[ledger_service_pb2.StreamBlocksResponse]"
 
 Updates = tuple[Sequence[twin_service_pb2.TwinUpdate], Cursor]
 """Updates, and the cursor at which the stream resumes if it breaks after them."""
@@ -51,13 +55,13 @@ async def watch(
     """Yields every update after a cursor, in chain order, without gaps and without end."""
     cursor = after
 
-    def open_stream(node: RemoteNode) -> AsyncIterator[twin_service_pb2.WatchResponse]:
+    def open_stream(node: RemoteNode) -> "Stream[twin_service_pb2.WatchResponse]":
         request = twin_service_pb2.WatchRequest(
             twin_ids=twin_ids,
             prefix=prefix,
             after=cursor.to_message(),
         )
-        return node.twins.Watch(request).__aiter__()
+        return node.twins.Watch(request)
 
     async def checked(response: twin_service_pb2.WatchResponse) -> Sequence[TwinUpdate]:
         nonlocal cursor
@@ -96,7 +100,7 @@ async def blocks(
 def stream_blocks(node: RemoteNode, from_height: int, to_height: int | None) -> BlockStream:
     """Opens a stream of blocks at one node."""
     request = ledger_service_pb2.StreamBlocksRequest(from_height=from_height, to_height=to_height)
-    return node.ledger.StreamBlocks(request).__aiter__()
+    return node.ledger.StreamBlocks(request)
 
 
 def require_height(block: block_pb2.Block, height: int) -> None:
@@ -123,7 +127,7 @@ def after_block(height: int) -> Cursor:
 
 async def resuming(
     session: Session,
-    open_stream: Callable[[RemoteNode], AsyncIterator[Message]],
+    open_stream: Callable[[RemoteNode], "Stream[Message]"],
     check: Callable[[Message], Awaitable[Checked]],
 ) -> AsyncIterator[Checked]:
     """Yields checked messages from a stream, reopening it at the next node whenever it fails.
@@ -137,13 +141,13 @@ async def resuming(
         node = refusals.next()
         quiet_since = time.monotonic()
         try:
-            stream = open_stream(node)
-            while (message := await _next(stream)) is not None:
-                quiet_since = math.inf
-                checked = await check(message)
-                refusals.overrule(node)
-                yield checked
-                deadline, quiet_since = None, time.monotonic()
+            with _cancelling(open_stream(node)) as stream:
+                while (message := await _next(stream)) is not None:
+                    quiet_since = math.inf
+                    checked = await check(message)
+                    refusals.overrule(node)
+                    yield checked
+                    deadline, quiet_since = None, time.monotonic()
             failure = LedgerError(Code.CONNECTION_LOST, f"{node.address} ended the stream")
         except TimeoutError:
             # A refusal would have come at once, so this node merely had nothing to send.
@@ -161,6 +165,15 @@ async def resuming(
         if pause >= deadline.remaining:
             raise failure
         await asyncio.sleep(pause)
+
+
+@contextmanager
+def _cancelling(call: "Stream[Message]") -> Iterator[AsyncIterator[Message]]:
+    """Yields a call's messages, and ends it afterwards: a dropped call stays open at its node."""
+    try:
+        yield aiter(call)
+    finally:
+        call.cancel()
 
 
 async def _next(stream: AsyncIterator[Message]) -> Message | None:
