@@ -283,8 +283,6 @@ def test_the_command_line_sends_lists_answers_and_shows_in_plain_words(world: Wo
     world.admin.twins.create("pump-8")
     sent = world.run("admin", f"twin command pump-8 motor/start 1450 --within 1h --device {DEVICE}")
     assert sent.stdout == "Sent motor/start to pump-8 as request 2.\n"
-    world.admin.linearize()
-    world.admin.twins.get("pump-8")
     listed = world.run("device", "twin commands pump-8").stdout
     assert listed.startswith("request 2  motor/start 1450  from utility/admin  answer before 20")
     request = json.loads(world.run("device", "twin commands pump-8 --json").stdout)

@@ -298,7 +298,7 @@ KINDS: Final = (
         message=operation_pb2.TransferTwin,
         read=_read_transfer,
         apply=transfer,
-        work=1_000,
+        work=1_200,
         disclose=disclose_whole,
     ),
 )
