@@ -215,6 +215,17 @@ def test_a_dry_run_prints_the_differences_and_says_that_they_are_not_proven(worl
     assert world.admin.twins.get("fan").version == 1
 
 
+def test_simulated_samples_and_commands_are_in_the_twin(world: World) -> None:
+    ledger = world.operator
+    ledger.twins.create("meter")
+    simulation = ledger.simulate(
+        op.record("meter", {"volume": [(ledger.now_us, 1.5)]}),
+        op.send_command("meter", "reset", deadline=ledger.now_us + 600_000_000),
+    )
+    twin = simulation.twins["meter"]
+    assert [each.name for each in (*twin.series, *twin.commands)] == ["volume", "reset"]
+
+
 def test_a_simulated_model_is_not_registered(world: World) -> None:
     draft = "dtmi:utility:Draft;1"
     for schema, value in (("double", 1.5), ("string", "a")):

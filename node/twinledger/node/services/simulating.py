@@ -134,8 +134,8 @@ class _ReadableState:
         kind = kind_of(key, Code.INTERNAL)
         if kind.readers is Readers.EVERYONE:
             return True
-        if key == DEAD_MEMBERS + self.visibility.reader.member.encode():
-            return True  # read with the author's record; the caller knows that it is a member
+        if kind.prefix == DEAD_MEMBERS:
+            return True  # it is read with an identity, and says only whether that is revoked
         if kind.readers is Readers.NOBODY_ELSE:
             raise LedgerError(Code.ACCESS_DENIED, "only admins and auditors may simulate this")
         twin_id = TwinId(key[len(kind.prefix) :].partition(b"/")[0].decode())
