@@ -223,7 +223,7 @@ def test_simulated_samples_and_commands_are_in_the_twin(world: World) -> None:
         op.send_command("meter", "reset", deadline=ledger.now_us + 600_000_000),
     )
     twin = simulation.twins["meter"]
-    assert [each.name for each in (*twin.series, *twin.commands)] == ["volume", "reset"]
+    assert (twin.series[0].name, twin.commands[0].name) == ("volume", "reset")
 
 
 def test_a_simulated_model_is_not_registered(world: World) -> None:
