@@ -256,6 +256,62 @@ MODELS: Final = (
 )
 
 
+_MAPS: Final = "dtmi:utility:Maps;1"
+_MIGRATED: Final = 8
+"""The twins of each kind that are migrated; no block has room for more."""
+_ENTRIES: Final = sorted(f"p/{number}" for number in range(1_000))
+_MODES: Final = [enum_value(each) for each in range(1_000)] * 6
+
+
+def _fed(number: int) -> list[str]:
+    return sorted(_typed(number * 800 + each) for each in range(800))
+
+
+def _before_migrations() -> Iterator[list[Operation]]:
+    """Yields the transactions that make twins with free labels, for `MIGRATIONS`."""
+    maps = Model(id=_MAPS, dtdl_version=3, schemas=[{"map": {"schema": {"standard": "double"}}}])
+    maps.contents.add(name="p", property={"quantity": {"schema": {"complex": 0}}})
+    yield [op.register_model(maps)]
+    for number in range(_MIGRATED):
+        yield [
+            op.create_twin(f"ints-{number}", set=dict.fromkeys(_ENTRIES, 1)),
+            op.create_twin(f"list-{number}", set={"modes": _MODES}),
+            op.create_twin(f"hub-{number}"),
+        ]
+        yield [op.relate(f"hub-{number}", "feeds", target) for target in _fed(number)]
+
+
+def _migrate(twin_id: str, model_id: str, **contents: Any) -> list[Operation]:
+    return [Operation(migrate_twin={"twin_id": twin_id, "model": model_id, **contents})]
+
+
+MIGRATIONS: Final = (
+    Attack(
+        "migrate by many authors", lambda n: _migrate(_typed(n), _model_id(n)), _with_other_admins
+    ),
+    Attack(
+        "migrate, ints become doubles",
+        lambda n: _migrate(
+            f"ints-{n}",
+            _MAPS,
+            properties=[f"reported/{path}" for path in _ENTRIES],
+            value_bytes=9 * len(_ENTRIES),
+        ),
+    ),
+    Attack(
+        "migrate lists of an enum",
+        lambda n: _migrate(
+            f"list-{n}", _LARGEST, properties=["reported/modes"], value_bytes=9 * len(_MODES) + 5
+        ),
+    ),
+    Attack(
+        "migrate relationships",
+        lambda n: _migrate(f"hub-{n}", _LARGEST, relationships=[f"feeds/{t}" for t in _fed(n)]),
+    ),
+)
+"""They run before `MODELS`, which writes to the twins that the first of them lists as empty."""
+
+
 def _consortium(chain: Chain) -> Iterator[Attack]:
     """Yields the attacks that depend on the consortium's state."""
     consortium, chain_id = load_consortium(chain.stores.chain), chain.genesis.chain_id
@@ -363,7 +419,7 @@ def _create_chain(folder: Path) -> Chain:
         numbers = range(start, start + 50)
         parts.append([_extend(_model_id(n), _LARGEST) for n in numbers])
         parts[-1] += [op.create_twin(_typed(n), model=_model_id(n)) for n in numbers]
-    for operations in parts:
+    for operations in (*parts, *_before_migrations()):
         _append(chain, [_signed(chain, operations, [ADMIN], 0)])
     _grant_all(chain)
     _append(chain, [_signed(chain, [propose(_ground(chain), _rules(0))], [ADMIN], 0)])
@@ -465,7 +521,7 @@ def main() -> None:
         click.echo(f"\nThe slowest blocks at the default limits (goal: under {GOAL_S:.1f} s)\n")
         click.echo("| operation | transactions | KiB | ms | half as many, ms |")
         click.echo("|---|--:|--:|--:|--:|")
-        for attack in joined((*TWINS, *MODELS, *_consortium(chain)), _commands(chain)):
+        for attack in joined((*TWINS, *MIGRATIONS, *MODELS, *_consortium(chain)), _commands(chain)):
             block = _full_block(chain, attack)
             whole, half = _seconds(chain, block), _seconds(chain, block[: len(block) // 2])
             click.echo(
