@@ -56,7 +56,7 @@ from twinledger.twins.operations.commands import KEPT_MAX
 from twinledger.twins.policy import Policy, policy_key
 from twinledger.twins.totals import HOUR_US
 from twinledger.v1.model_pb2 import Model
-from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 from twinledger.v1.telemetry_pb2 import Batch, Record
 
 GOAL_S: Final = 0.5
@@ -269,7 +269,8 @@ def _fed(number: int) -> list[str]:
 
 def _before_migrations() -> Iterator[list[Operation]]:
     """Yields the transactions that make twins with free labels, for `MIGRATIONS`."""
-    maps = Model(id=_MAPS, dtdl_version=3, schemas=[{"map": {"schema": {"standard": "double"}}}])
+    maps = Model(id=_MAPS, dtdl_version=3)
+    maps.schemas.add(map={"schema": {"standard": "double"}})
     maps.contents.add(name="p", property={"quantity": {"schema": {"complex": 0}}})
     yield [op.register_model(maps)]
     for number in range(_MIGRATED):
@@ -282,7 +283,7 @@ def _before_migrations() -> Iterator[list[Operation]]:
 
 
 def _migrate(twin_id: str, model_id: str, **contents: Any) -> list[Operation]:
-    return [Operation(migrate_twin={"twin_id": twin_id, "model": model_id, **contents})]
+    return [Operation(migrate_twin=MigrateTwin(twin_id=twin_id, model=model_id, **contents))]
 
 
 MIGRATIONS: Final = (

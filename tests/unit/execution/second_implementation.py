@@ -424,7 +424,7 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
             work += len(encode(definition_of(m.model))) // 4
         if kind == "migrate_twin":
             work += 300 * n + sum(50 + 5 * key.count("/") for key in m.properties)
-            work += 60 * len(m.relationships) + m.value_bytes
+            work += 100 * len(m.relationships) + m.value_bytes
         for change in getattr(m, "changes", ()):
             work += 10 + n * (5 * len(change.path.split("/")) + 10)
         for batch in m.batches if kind == "record" else ():

@@ -46,7 +46,8 @@ _AUTHOR_WORK: Final = 300
 """The cost, for each author, of trying every sign-off."""
 _PROPERTY_WORK: Final = 50
 _SEGMENT_WORK: Final = 5
-_RELATIONSHIP_WORK: Final = 60
+_RELATIONSHIP_WORK: Final = 100
+"""The cost of reading a target and its model, which no cache holds."""
 _BYTE_WORK: Final = 1
 
 
