@@ -241,6 +241,7 @@ def misfitting(ledger: SyncLedger, twin_id: str) -> None:
     ledger.submit(
         op.create_twin(twin_id, set={"speed": 5, "serial": 17, "sped": 1}, desired={"speed": 2}),
         op.relate(twin_id, "feeds", twin_id),
+        certified=True,
     )
 
 
@@ -269,6 +270,7 @@ def test_the_command_migrates_in_one_transaction_and_the_past_stays_readable(wor
     command += ["--delete-desired", "speed", "--unrelate", "feeds/fan-1"]
     assert "5.0" in world.run(*command, "--dry-run").stdout
     assert "TWIN_MIGRATED fan-1, version 4" in world.run(*command).stdout
+    world.admin.linearize()
     after = world.admin.twins.get("fan-1")
     assert (after.model, repr(after.reported)) == (FAN, "{'serial': '17', 'speed': 5.0}")
     earlier = world.admin.twins.get("fan-1", at=before.height)
@@ -304,6 +306,7 @@ def test_a_history_does_not_name_hidden_properties_that_a_migration_listed(world
     world.admin.twins.create("shy", set={"speed": 1, "serial": "A"})
     world.admin.submit(hide("shy", "reported/serial"))
     world.admin.twins.migrate("shy", FAN, set={"speed": 2})
+    world.operator.linearize()
     *_, migration = world.operator.twins.history("shy")
     assert migration.withheld
     assert "serial" not in str(migration.operation)

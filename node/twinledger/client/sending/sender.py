@@ -144,7 +144,10 @@ class Sender:
         check_size(request.ByteSize())
 
         async def attempt(node: RemoteNode, seconds: float) -> Simulation:
-            return Simulation.from_message(await node.ledger.Simulate(request, timeout=seconds))
+            answer = await node.ledger.Simulate(request, timeout=seconds)
+            # Later reads are no older than the state that it ran on, so they can explain it.
+            self._session.seen.claim(answer.receipt.height - 1, node.endpoint)
+            return Simulation.from_message(answer)
 
         simulation = await self._session.read(attempt, timeout_seconds)
         if not simulation.receipt.committed:
