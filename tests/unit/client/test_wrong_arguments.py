@@ -73,9 +73,8 @@ def right_value(annotation: Any) -> object:
     if kind is MessageSigner:
         return Identity.generate("utility/gateway").key
     if kind is client.Command:
-        request = Mock(spec=kind, twin_id="pump-7", number=2)
-        request.name = "reboot"
-        return request
+        unset: dict[str, Any] = dict.fromkeys(inspect.signature(kind).parameters)
+        return kind(**{**unset, "twin_id": "pump-7", "number": 2, "name": "reboot"})
     if kind is tuple:
         return ()
     return next(iter(kind)) if issubclass(kind, Enum) else kind.__new__(kind)
