@@ -3,17 +3,14 @@
     scripts/bench models
 
 The same block of updates is executed for twins with a free label and for twins with a model, in
-turns, on a real chain. The price is the median difference between runs of one turn, which a
-busy machine disturbs least.
+turns, on a real chain. The price is the difference between the fastest runs of each. The blocks
+are small, so that some runs are undisturbed even on a busy machine.
 """
 
-import gc
-import operator
 import tempfile
 import time
 from hashlib import sha256
 from pathlib import Path
-from statistics import median
 from typing import Any, Final
 
 import click
@@ -33,8 +30,8 @@ from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import Operation
 
 GOAL_US: Final = 10
-_TWINS: Final = 100
-_ROUNDS: Final = 100
+_TWINS: Final = 10
+_ROUNDS: Final = 1_500
 _ROOM_BYTES: Final = 1_000
 """What `largest_model` leaves for the lines of those that extend it."""
 
@@ -81,8 +78,8 @@ def _body(chain: Chain, operations: list[Operation]) -> bytes:
     return encode_body(TIME_US + height * BLOCK_US, signed)
 
 
-def _update_us(chain: Chain, groups: int) -> list[list[float]]:
-    """Returns the thread time of an update in each turn, for each group of twins."""
+def _update_us(chain: Chain, groups: int) -> list[float]:
+    """Returns the least thread time of an update, for each group of twins."""
     chain_id, store = chain.genesis.chain_id, chain.stores.chain
     parent, blocks = Parent.of(store.header(chain.height)), []
     for group in range(groups):
@@ -90,16 +87,15 @@ def _update_us(chain: Chain, groups: int) -> list[list[float]]:
         block = Block.decode(1, EntryKind.BLOCK, _body(chain, updates))
         prepared = [prepare(raw, DEFAULT_LIMITS, chain_id) for raw in block.body.transactions]
         blocks.append((block, prepared))
-    times_us: list[list[float]] = [[] for _ in range(groups)]
+    least_s = [float("inf")] * groups
     for _ in range(_ROUNDS):
-        gc.collect()
         for group, (block, prepared) in enumerate(blocks):
             started = time.thread_time()
             done = step(parent, store, block, chain_id, prepared=prepared)
-            times_us[group].append((time.thread_time() - started) / _TWINS * 1e6)
+            least_s[group] = min(least_s[group], time.thread_time() - started)
             if not all(Receipt.decode(raw).committed for raw in done.receipts):
                 raise click.ClickException(f"an update was refused: {done.refusals[0].code}")
-    return times_us
+    return [seconds / _TWINS * 1e6 for seconds in least_s]
 
 
 @click.command()
@@ -124,10 +120,9 @@ def main() -> None:
         chain.close()
     click.echo(f"\nThe price of a model check (goal: under {GOAL_US} us an update)\n")
     click.echo("| model | us an update | us more |\n|---|--:|--:|")
-    click.echo(f"| none | {median(unchecked):.1f} | |")
+    click.echo(f"| none | {unchecked:.1f} | |")
     for name, each in zip(models, checked, strict=True):
-        price = median(map(operator.sub, each, unchecked))
-        click.echo(f"| {name} | {median(each):.1f} | {price:.1f} |")
+        click.echo(f"| {name} | {each:.1f} | {each - unchecked:.1f} |")
 
 
 if __name__ == "__main__":

@@ -150,6 +150,17 @@ def decode(raw: bytes) -> CanonicalValue:
     return value
 
 
+def ascii_text(raw: bytes) -> str | None:
+    """Returns the ASCII text that some bytes encode, or None. It is faster than ``decode``."""
+    start = _TAGGED_SIZE.size
+    if len(raw) < start or not raw.startswith(_TAGGED_SIZE.pack(5, len(raw) - start)):
+        return None
+    try:
+        return str(memoryview(raw)[start:], "ascii")
+    except UnicodeDecodeError:
+        return None
+
+
 def decode_first(raw: bytes) -> tuple[CanonicalValue, int]:
     """Returns the value that the bytes begin with, and the offset of its end.
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.ledger.canonical import MapForm, encode
+from twinledger.ledger.canonical import MapForm, ascii_text, encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.state import StateDraft, StateView, decode_leaf, split_leaf
+from twinledger.ledger.state import StateDraft, StateView, split_leaf
 from twinledger.twins.models.checking import CompiledModel
 from twinledger.twins.models.definition import Definition
 from twinledger.twins.models.table import Table
@@ -58,8 +58,8 @@ def store_model(
 
 def decode_compiled(model_id: str, raw: bytes) -> CompiledModel:
     """Reads a compiled model's record, or raises DATA_DAMAGED."""
-    table = decode_leaf(raw)
-    if type(table) is not str:
+    table = ascii_text(raw)
+    if table is None:
         raise LedgerError(Code.DATA_DAMAGED, "the record of a compiled model")
     return CompiledModel(model_id, Table(table))
 

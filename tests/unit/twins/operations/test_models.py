@@ -5,6 +5,7 @@ from collections.abc import Sequence
 import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import (
     admit,
     create,
@@ -18,6 +19,8 @@ from tests.unit.ledger.wire import (
 )
 from tests.unit.twins.models.build import array, command, component, enum, model, prop, relationship
 from twinledger.client.operations import register_model
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.roles import Role
@@ -69,6 +72,13 @@ def test_the_state_gives_back_the_message_and_who_registered_it(chain: Chain, me
     record = ModelRecord.decode(chain.state.leaves[model_key(message.id)])
     assert record.model == message
     assert (record.origin.authors, record.origin.height) == ((UTILITY.identity,), 1)
+
+
+@pytest.mark.parametrize("raw", [b"", encode(b"x"), encode("é"), encode("x") + b"x"])
+def test_a_damaged_table_stops_the_node_and_refuses_nothing(chain: Chain, raw: bytes):
+    chain.state.leaves[f"compiled/{PUMP}".encode()] = raw
+    with refused(Code.DATA_DAMAGED):
+        chain.submit(update("pump", set_("flow", 1)))
 
 
 def test_only_admins_and_operators_register_and_only_in_their_namespace(chain: Chain):
