@@ -19,7 +19,7 @@ from typing import Final
 
 from click.testing import CliRunner, Result
 
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.ledger.catalogue.steps import INLINE, PLACEHOLDER, PROGRAM, Step
 
 WITHIN_S: Final = 120.0

@@ -7,7 +7,7 @@ from typing import Any
 
 from click.testing import CliRunner, Result
 
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.devnet.layout import Layout, NodeEntry
 
 

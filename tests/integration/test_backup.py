@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.integration.single_node import SingleNode
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import Identity, Profile
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import Profile
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout

@@ -13,7 +13,7 @@ from click.testing import CliRunner
 from tests.integration.commands import answer, refusal
 from tests.integration.single_node import free_address
 from tests.user import until
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.devnet.process import Process, running_nodes
 
 

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.transport_keys import credential
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import Code, LedgerError, connect_sync, operations
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout

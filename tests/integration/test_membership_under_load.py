@@ -22,7 +22,7 @@ from tests.integration.accounts import (
     same_head,
 )
 from tests.integration.membership import SLOW_TICKS, WITHIN_S, Membership
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import connect, proofs
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import (
     Code,
     Identity,

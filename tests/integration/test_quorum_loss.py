@@ -13,7 +13,7 @@ from click.testing import CliRunner, Result
 
 from tests.integration.single_node import free_address
 from tests.user import until
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import Profile
 from twinledger.client.proofs import TrustedHead
 from twinledger.devnet.process import PROGRAM, NodeProcess

@@ -28,7 +28,7 @@ from tests.integration.test_state_sync import (
     with_the_chain_of,
 )
 from tests.unit.node.tiles.tlog_client import TlogClient, leaf_hash
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import Identity, Profile, Role
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind

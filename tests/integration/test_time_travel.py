@@ -17,7 +17,7 @@ from tests.integration.rpcs import CLIENT_FILES, methods_of
 from tests.integration.single_node import SingleNode
 from tests.unit.client.fake_node import Refusal
 from tests.unit.ledger.refusals import refused
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import (
     Code,
     Effect,

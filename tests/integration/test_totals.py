@@ -27,7 +27,7 @@ from tests.integration.test_state_sync import (
 )
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import batch, record
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import (
     Code,
     Identity,

@@ -12,7 +12,7 @@ from click.testing import CliRunner, Result
 from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
 from tests.unit.twins.models.build import model, prop, relationship
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import (
     Code,
     DoesNotFit,

@@ -36,7 +36,7 @@ from click.testing import CliRunner
 from tests.walks.virtual_network import DELAY_S, Network, virtual_network
 from tests.walks.virtual_time import ON, REAL_MONOTONIC, Machine, VirtualLoop, virtual_time
 from tests.walks.walk import Kind, Step
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import Identity, Ledger, Profile, connect, proofs
 from twinledger.client import operations as op
 from twinledger.client.operations import put_rule, rule

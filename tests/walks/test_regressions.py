@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from tests.walks.simulated import TWIN, SimulatedWorld, Site, simulated
 from tests.walks.virtual_time import ON, Machine
 from tests.walks.walk import Kind, Step
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import OutcomeUnknown, identities, twins
 from twinledger.client import operations as op
 from twinledger.consensus import election

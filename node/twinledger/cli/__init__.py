@@ -7,7 +7,7 @@ A command parses arguments, calls the SDK, ``maintenance`` or the devnet, and pr
 logic that others need, and nothing imports this package. A command's module is imported only when
 the command runs; if a library is missing, the error names the extra to install.
 
-Read in this order: ``__main__`` (the entry point), ``commands`` (the table of commands), ``shell``
+Read in this order: ``__main__`` (the entry point), ``root`` (the table of commands), ``shell``
 (what all commands share), then any topic: ``twins``, ``transactions``, ``consortium``, ``nodes``,
 ``local``, ``verify`` with ``verify_page``.
 """

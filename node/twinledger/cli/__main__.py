@@ -2,7 +2,7 @@
 
 import os
 
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 
 
 def main() -> None:

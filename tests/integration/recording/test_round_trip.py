@@ -15,7 +15,7 @@ from tests.integration.lying_node import LyingNode, honest, nothing, trusting
 from tests.integration.single_node import SingleNode
 from tests.integration.test_lying_node import METHODS
 from tests.unit.client.fake_node import Refusal
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import (
     Code,
     Identity,

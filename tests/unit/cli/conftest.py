@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from tests.unit.client.fake_node import FakeNode
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.client import Identity
 
 Run = Callable[..., Result]

@@ -9,7 +9,7 @@ import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.written_commands import commands_of, understand
-from twinledger.cli.commands import COMMANDS, root
+from twinledger.cli.root import COMMANDS, root
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 
 
@@ -73,7 +73,7 @@ def test_the_list_of_commands_says_what_each_is_for(run: Run) -> None:
 
 def test_listing_the_commands_imports_no_part_of_the_node_or_the_network() -> None:
     script = (
-        "import sys; from twinledger.cli.commands import root;"
+        "import sys; from twinledger.cli.root import root;"
         "root(['--help'], standalone_mode=False);"
         "heavy = {'grpc', 'rich', 'plyvel', 'networkx', 'pydantic', 'wntr', 'nacl'};"
         "sys.exit(str(heavy & sys.modules.keys()) if heavy & sys.modules.keys() else 0)"
@@ -142,7 +142,7 @@ def test_every_option_is_explained() -> None:
 def test_a_missing_part_names_the_extra_that_brings_it(missing: str, verb: str, extra: str) -> None:
     script = (
         f"import sys; sys.modules[{missing!r}] = None;"
-        f"from twinledger.cli.commands import root; root({verb.split()!r})"
+        f"from twinledger.cli.root import root; root({verb.split()!r})"
     )
     done = subprocess.run(
         [sys.executable, "-c", script], capture_output=True, text=True, check=False

@@ -12,7 +12,7 @@ import pytest
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.written_commands import understand
 from tests.user import commands_in, printed, step_of
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.cli.shell.connection import Connection
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.steps import PLACEHOLDER, Step, fill_in

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import click
 
-from twinledger.cli.commands import COMMANDS, root
+from twinledger.cli.root import COMMANDS, root
 
 PROGRAM = "twinledger"
 NOT_COMMANDS = {"toml", "ini", "json", "python"}

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.devnet.creation import create
 from twinledger.devnet.process import NodeProcess
 

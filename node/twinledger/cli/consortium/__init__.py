@@ -1,7 +1,7 @@
 """The commands for founding and governing a consortium, and for its identities.
 
 Read in this order: ``keygen`` and ``identity`` (keys and identities), ``genesis`` (founding),
-``commands`` (the `consortium` group), ``changes`` and ``voting`` (proposals), ``rendering`` (their
+``group`` (the `consortium` group), ``changes`` and ``voting`` (proposals), ``rendering`` (their
 output), ``evidence``, ``recover``. The rules themselves are in the package ``consortium``.
 
 ``keygen`` is a file of its own so that it loads no network library.

@@ -3,6 +3,6 @@
 They turn arguments into calls of the SDK and print the results. They decide nothing about twins,
 and only the command line imports them.
 
-Read in this order: ``commands`` (the `twin` group), ``writing``, ``reading``, ``proving``,
-``samples``, ``totals``, ``devices``, ``access``; ``modelled`` serves writing and reading.
+Read in this order: ``group`` (the `twin` group), ``writing``, ``reading``, ``proving``,
+``samples``, ``totals``, ``devices``, ``access``; ``model_values`` serves writing and reading.
 """

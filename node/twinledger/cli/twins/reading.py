@@ -18,7 +18,7 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.rendering import operations_text, print_differences, value_text
 from twinledger.cli.twins.devices import print_requests
-from twinledger.cli.twins.modelled import units_of
+from twinledger.cli.twins.model_values import units_of
 from twinledger.client import Cursor, Direction, Ledger, Timestamp, Twin, TwinSummary, TwinUpdate
 from twinledger.ledger.json_form import record_to_json
 

@@ -19,7 +19,7 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import expected_version_option, json_option
 from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
 from twinledger.cli.shell.rendering import read_warnings
-from twinledger.cli.twins.modelled import as_meant
+from twinledger.cli.twins.model_values import fitted_to_model
 from twinledger.client import (
     Code,
     Ledger,
@@ -94,7 +94,7 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
             """Returns the operation that the user meant, if the model shows that it is another."""
             if code != Code.MODEL_VIOLATION:
                 return None
-            meant = build(**await as_meant(ledger, arguments))
+            meant = build(**await fitted_to_model(ledger, arguments))
             return None if meant == operation else meant
 
         print_result(connection.run(send), warnings, as_json=as_json)
@@ -283,7 +283,7 @@ def migrate(
     authors = authors_of(connection, also)
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        meant = await as_meant(ledger, typed)
+        meant = await fitted_to_model(ledger, typed)
         return await ledger.twins.migrate(
             typed["twin_id"],
             typed["model"],

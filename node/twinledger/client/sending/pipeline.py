@@ -28,7 +28,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
-from twinledger.client.sending.batches import Batches
+from twinledger.client.sending.combined_calls import CombinedCalls
 from twinledger.client.sending.sender import Sender, receipt_of, status_of
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.client.sending.window import Item, TransactionResult, Window
@@ -86,7 +86,7 @@ class Pipeline:
         self._settling: set[asyncio.Task[None]] = set()
         self._window = Window(window)
         self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
-        self._batches = Batches(wait, self._spawn)
+        self._combined_calls = CombinedCalls(wait, self._spawn)
         self._wait = wait
         self._timeout_seconds = (
             session.timeout_seconds if timeout_seconds is None else timeout_seconds
@@ -356,7 +356,7 @@ class Pipeline:
                     item.seconds_left(time.monotonic()),
                     prove_receipt=self._prove_receipt,
                     refused=(node, refusal),
-                    send=self._batches.submit,
+                    send=self._combined_calls.submit,
                 )
             self._settle(item, status, None)
             if node is self._node and refusal.code not in RETRYABLE:

@@ -4,7 +4,7 @@ import click
 import pytest
 from click.shell_completion import ShellComplete
 
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
 

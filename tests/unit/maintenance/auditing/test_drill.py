@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from scripts.benchmark.chain import Chain
-from twinledger.cli.commands import root
+from twinledger.cli.root import root
 from twinledger.maintenance.auditing.damage import ADVICE, damages
 from twinledger.maintenance.auditing.drill import exercise
 from twinledger.storage.folder.copy import copy_folder

@@ -29,13 +29,13 @@ COMMANDS = {
         f"{_HERE}.local.devnet", "devnet", "node", "Run a trial ledger on this machine.", _TRYING
     ),
     "demo": LazyCommand(
-        f"{_HERE}.commands", "demo", "demo", "Watch a demonstration with real data.", _TRYING
+        f"{_HERE}.root", "demo", "demo", "Watch a demonstration with real data.", _TRYING
     ),
     "twin": LazyCommand(
-        f"{_HERE}.twins.commands", "twin", "client", "Create, change, read and prove twins.", _USING
+        f"{_HERE}.twins.group", "twin", "client", "Create, change, read and prove twins.", _USING
     ),
     "model": LazyCommand(
-        f"{_HERE}.models.commands", "model", "client", "Define the types of twins.", _USING
+        f"{_HERE}.models.group", "model", "client", "Define the types of twins.", _USING
     ),
     "access": LazyCommand(
         f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
@@ -72,7 +72,7 @@ COMMANDS = {
         _ADMINISTERING,
     ),
     "consortium": LazyCommand(
-        f"{_HERE}.consortium.commands",
+        f"{_HERE}.consortium.group",
         "consortium",
         "client",
         "Join, see the members, and vote on members and rules.",
@@ -86,7 +86,7 @@ COMMANDS = {
         _ADMINISTERING,
     ),
     "node": LazyCommand(
-        f"{_HERE}.nodes.commands",
+        f"{_HERE}.nodes.group",
         "node",
         "client",
         "Set up, run, back up and check your company's server.",

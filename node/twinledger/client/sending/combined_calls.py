@@ -17,7 +17,7 @@ from twinledger.v1 import ledger_service_pb2
 _Answer = asyncio.Future[ledger_service_pb2.SubmitResult]
 
 
-class _Batch:
+class _Call:
     """The transactions of one call. More can be added until it is sent."""
 
     def __init__(self, node: RemoteNode, wait: Wait) -> None:
@@ -46,7 +46,7 @@ class _Batch:
         return self._answers[-1]
 
     async def send(self) -> None:
-        """Sends the batch, and resolves each answer as soon as it arrives."""
+        """Sends the call, and resolves each answer as soon as it arrives."""
         self._sent = True
         request = ledger_service_pb2.SubmitStreamRequest(
             transactions=self._raws, wait_for=self._wait.to_message()
@@ -73,29 +73,29 @@ class _Batch:
                 answer.set_exception(failure)
 
 
-class Batches:
-    """The open batches of one pipeline, one for each node."""
+class CombinedCalls:
+    """The open calls of one pipeline, one for each node."""
 
     def __init__(self, wait: Wait, spawn: Callable[[Coroutine[None, None, None]], None]) -> None:
         """`wait` applies to all transactions; `spawn` runs a call until the pipeline ends."""
         self._wait = wait
         self._spawn = spawn
-        self._newest: dict[RemoteNode, _Batch] = {}
+        self._newest: dict[RemoteNode, _Call] = {}
 
     async def submit(
         self, node: RemoteNode, transaction: SignedTransaction, seconds: float
     ) -> ledger_service_pb2.TransactionStatus:
-        """Submits a transaction to `node` in a batch, and returns its status there.
+        """Submits a transaction to `node` in a combined call, and returns its status there.
 
         Raises:
             LedgerError: the node refused it, or the call failed.
         """
-        batch = self._newest.get(node)
-        if batch is None or not batch.has_room(transaction.raw):
-            batch = self._newest[node] = _Batch(node, self._wait)
+        call = self._newest.get(node)
+        if call is None or not call.has_room(transaction.raw):
+            call = self._newest[node] = _Call(node, self._wait)
             # It starts in the next turn of the event loop; until then others may join.
-            self._spawn(batch.send())
-        result = await batch.add(transaction.raw, seconds)
+            self._spawn(call.send())
+        result = await call.add(transaction.raw, seconds)
         if result.WhichOneof("result") == "error":
             raise from_message(result.error)
         return result.status

@@ -25,7 +25,7 @@ async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
     return {path: f" {unit}" for path in paths if (unit := unit_at(parts, path))}
 
 
-async def as_meant(ledger: Ledger, arguments: Mapping[str, Any]) -> dict[str, Any]:
+async def fitted_to_model(ledger: Ledger, arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a command's arguments with each PATH=VALUE in the form that the model needs.
 
     They stay as they are if the caller may not read which model the twin has.
