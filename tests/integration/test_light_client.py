@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import aclosing
 from dataclasses import astuple, dataclass
 from typing import TypeVar
+from unittest.mock import patch
 
 import pytest
 
@@ -12,10 +13,10 @@ from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
 from twinledger.client import Code, Identity, Ledger, Permission, Profile, Role, Wait, connect
 from twinledger.client import operations as op
-from twinledger.client.reading import whole_twins
+from twinledger.client.reading import proven_records, whole_twins
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer
+from twinledger.ledger.transaction import Signer, operation_messages
 from twinledger.queries.trace import Direction
 
 Item = TypeVar("Item")
@@ -137,6 +138,18 @@ def test_a_watch_reports_proven_updates_as_they_are_certified(world: World):
             seen = [await anext(updates) for _ in range(3)]
         assert [each.version for each in seen] == [3, 4, 5]
         assert not any(each.withheld for each in seen)
+
+    world.run(work)
+
+
+def test_a_history_decodes_a_transaction_once_however_many_updates_it_made(world: World):
+    async def work(ledger: Ledger) -> None:
+        counting = [op.update_twin("counter", increment={"n": 1}) for _ in range(30)]
+        await ledger.submit(op.create_twin("counter"), *counting)
+        with patch.object(proven_records, "operation_messages", wraps=operation_messages) as decode:
+            updates = await all_of(ledger.twins.history("counter"))
+        assert [each.operation_index for each in updates] == list(range(31))
+        assert decode.call_count == 1
 
     world.run(work)
 

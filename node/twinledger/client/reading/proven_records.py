@@ -4,8 +4,9 @@ A claim leaves one thing open: a transaction's index in its block. That comes fr
 checked against the proven audit path.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 from twinledger.client.records.chain import Block
@@ -162,7 +163,7 @@ def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None
         raise LedgerError(Code.ANSWER_UNPROVEN, "the receipt does not match its proof")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ProvenTransaction:
     """A proven transaction, with its block's header and its receipt."""
 
@@ -170,37 +171,32 @@ class ProvenTransaction:
     outcome_proof: OutcomeProof
     receipt: Receipt
 
-    def updates(self, index: int) -> Iterator[twin_service_pb2.TwinUpdate]:
-        """Yields the updates that the transaction made, as protobuf messages.
-
-        Args:
-            index: Its position in the block, as reported by a node.
-
-        Raises:
-            LedgerError: ANSWER_UNPROVEN if the audit path does not fit that position.
-        """
-        _check_index(self.outcome_proof, index)
+    @cached_property
+    def updates(self) -> Mapping[tuple[str, int], twin_service_pb2.TwinUpdate]:
+        """Its updates by twin and version, decoded once. Their cursors lack the index."""
         if not self.receipt.committed:
-            return
+            return {}
         split = signed_transactions.split(self.outcome_proof.transaction)
-        operations = operation_messages(split.body)
-        for number, (operation, event) in enumerate(
-            zip(operations, self.receipt.events, strict=True)
-        ):
-            if event.version:
-                yield twin_service_pb2.TwinUpdate(
-                    twin_id=event.subject,
-                    version=event.version,
-                    operation=operation,
-                    operation_index=number,
-                    origin=twin_service_pb2.Origin(
-                        transaction_id=self.receipt.transaction_id,
-                        authors=signed_transactions.authors(split),
-                        observed_at_us=registry.observed_at_us(operation),
-                        block_time_us=self.header.time_us,
-                        cursor=twin_service_pb2.Cursor(height=self.header.height, index=index),
-                    ),
-                )
+        authors, operations = signed_transactions.authors(split), operation_messages(split.body)
+        return {
+            (event.subject, event.version): twin_service_pb2.TwinUpdate(
+                twin_id=event.subject,
+                version=event.version,
+                operation=operation,
+                operation_index=number,
+                origin=twin_service_pb2.Origin(
+                    transaction_id=self.receipt.transaction_id,
+                    authors=authors,
+                    observed_at_us=registry.observed_at_us(operation),
+                    block_time_us=self.header.time_us,
+                    cursor=twin_service_pb2.Cursor(height=self.header.height),
+                ),
+            )
+            for number, (operation, event) in enumerate(
+                zip(operations, self.receipt.events, strict=True)
+            )
+            if event.version
+        }
 
 
 def transactions_of(claim: TransactionsClaim) -> Mapping[bytes, ProvenTransaction]:
@@ -230,9 +226,12 @@ def proven_update(
         )
     index = reported.origin.cursor.index
     if transaction.header.height == reported.origin.cursor.height:
-        for update in transaction.updates(index):
-            if (update.twin_id, update.version) == (reported.twin_id, reported.version):
-                return update
+        _check_index(transaction.outcome_proof, index)
+        if made := transaction.updates.get((reported.twin_id, reported.version)):
+            update = twin_service_pb2.TwinUpdate()
+            update.CopyFrom(made)
+            update.origin.cursor.index = index
+            return update
     detail = f"transaction {reported.origin.transaction_id.hex()} made no such update"
     raise LedgerError(Code.ANSWER_UNPROVEN, detail)
 
