@@ -22,7 +22,7 @@ from twinledger.storage.disk.room import DiskRoom
 from twinledger.storage.folder import data_folder as data_folder_module
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.last_exit import LastExit
-from twinledger.storage.folder.record import FolderRecord, encode_folder
+from twinledger.storage.folder.record import FORMAT, FolderRecord, encode_folder
 
 GENESIS = two_members().raw
 RESERVE = 1 << 20
@@ -171,12 +171,13 @@ def test_another_genesis_is_found(path: Path) -> None:
     assert "genesis.json" in error.message
 
 
-def test_an_unknown_format_is_named(path: Path) -> None:
+@pytest.mark.parametrize("version", [FORMAT - 1, FORMAT + 1])
+def test_an_older_or_newer_format_is_named(path: Path, version: int) -> None:
     record = FolderRecord(NodeId("x"), bytes(32))
-    (path / "folder").write_bytes(encode_folder(record, version=2))
+    (path / "folder").write_bytes(encode_folder(record, version=version))
     error = refused(path)
     assert error.code is Code.FORMAT_UNKNOWN
-    assert "format 2" in error.message
+    assert f"says 'format {version}'" in error.message
 
 
 def test_a_folder_is_open_in_one_process_at_a_time(folder: DataFolder) -> None:
