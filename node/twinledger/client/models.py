@@ -3,7 +3,7 @@
 import asyncio
 import json
 import os
-from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, MutableSequence, Sequence
+from collections.abc import AsyncGenerator, Iterable, Mapping, MutableSequence, Sequence
 from dataclasses import dataclass
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -15,11 +15,11 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.operations import Operation, register_model
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import Problem
-from twinledger.execution.work import work_of_operations
 from twinledger.files.user_files import read_json_files
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -27,7 +27,6 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.models import ModelRecord, read_model
 from twinledger.twins.models.describing import difference
-from twinledger.twins.operations.registry import read_operation
 from twinledger.v1 import consortium_service_pb2
 from twinledger.v1.model_pb2 import Model
 
@@ -35,10 +34,6 @@ Document: TypeAlias = str | os.PathLike[str] | Mapping[str, Any] | Sequence[Mapp
 """The path of a DTDL file or of a folder of them, or a document as `json.load` returns it."""
 
 _PAGE_SIZE: Final = 500
-_ENVELOPE_BYTES: Final = 512
-"""More than a transaction of one author has besides its operations."""
-_FIELD_BYTES: Final = 4
-"""The most that an operation's tag and length take."""
 _NAMED_MAX: Final = 5
 
 
@@ -184,37 +179,28 @@ class Models:
         member = names.member_of(self._sender.signer().identity)
         agreed = (await self._reads.consortium(timeout_seconds, allow_uncertified=False)).consortium
         require_namespaces(agreed, member, [each.id for each in new])
-        for batch in [*packed(new, agreed.limits)]:
+        for batch in packed(new, agreed.limits):
             signed = self._sender.sign(batch)
             status = await self._sender.submit(signed, timeout_seconds=timeout_seconds)
             receipts.append(receipt_of(status))
 
 
-def packed(models: Iterable[Model], limits: Limits) -> Iterator[list[Operation]]:
-    """Yields the operations that register models, in order, as many at a time as the limits allow.
+def packed(models: Iterable[Model], limits: Limits) -> list[list[Operation]]:
+    """Returns the operations that register models, in order, for each transaction.
 
     Raises:
         LedgerError: MODEL_TOO_LARGE if one of them fits no transaction.
     """
-    room_bytes = limits.max_transaction_bytes - _ENVELOPE_BYTES
-    fixed_work = work_of_operations((), authors=1)
-    room_work = limits.max_block_work - fixed_work
-    batch: list[Operation] = []
-    batch_bytes = batch_work = 0
+    room = Room.of(limits)
+    items = []
     for model in models:
         operation = register_model(model)
-        size = operation.ByteSize() + _FIELD_BYTES
-        work = work_of_operations([read_operation(operation, limits)], authors=1) - fixed_work
-        if size > room_bytes or work > room_work:
-            limit = "max_transaction_bytes" if size > room_bytes else "max_block_work"
+        cost = Cost.of(operation, limits)
+        if room.share(cost) > 1:
+            limit = "max_transaction_bytes" if cost.size > room.size else "max_block_work"
             raise LedgerError(Code.MODEL_TOO_LARGE, f"{model.id} exceeds this ledger's {limit}")
-        is_full = batch_bytes + size > room_bytes or batch_work + work > room_work
-        if is_full or len(batch) == limits.max_operations:
-            yield batch
-            batch, batch_bytes, batch_work = [], 0, 0
-        batch.append(operation)
-        batch_bytes, batch_work = batch_bytes + size, batch_work + work
-    yield batch
+        items.append((model.id, cost, operation))
+    return [*room.pack(items)]
 
 
 def _texts(documents: Sequence[Document]) -> dict[str, bytes]:

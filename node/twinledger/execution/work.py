@@ -4,38 +4,21 @@ Nothing is measured while a block is executed, or an optimisation would change o
 limit, an operation costs at most a constant plus an amount for each property that it changes. Each
 kind of operation states these amounts, in microseconds of an ordinary machine (``scripts/bench
 hostile`` measures them). So the agreed ``max_block_work`` bounds the time of every block, even one
-from a hostile leader.
+from a hostile leader. The sum is in the registry of operations, because clients need it too.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Any, Final
+from collections.abc import Iterable
 
-from twinledger.consortium.operations.kind import OperationKind
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.limits import Limits
-
-_TRANSACTION: Final = 40
-_AUTHOR: Final = 10
-"""The cost of each author, once and again per operation: any of them may hold the permission."""
+from twinledger.twins.operations.registry import work_of_operations
 
 
 def work_of(transaction: Transaction) -> int:
     """Returns the most that executing a transaction costs."""
     return work_of_operations(transaction.operations, len(transaction.authors))
-
-
-def work_of_operations(
-    operations: Sequence[tuple[OperationKind[Any, Any], Any]], authors: int
-) -> int:
-    """Returns the most that a transaction of these operations and so many authors costs."""
-    work = _TRANSACTION + _AUTHOR * authors * (1 + len(operations))
-    for kind, operation in operations:
-        work += kind.work
-        if kind.extra_work is not None:
-            work += kind.extra_work(operation, authors)
-    return work
 
 
 def count_within_size(transactions: Iterable[bytes], limits: Limits) -> int:

@@ -7,7 +7,12 @@ import pytest
 from tests.unit.execution.chain import Chain
 from tests.unit.twins.models.build import model
 from twinledger.client.models import packed
+from twinledger.client.operations import register_model
+from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.transactions import sign_transaction
+from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.v1.model_pb2 import Model
 
@@ -34,3 +39,11 @@ def test_a_model_that_fits_no_transaction_is_named_with_the_limit():
     limits = replace(DEFAULT_LIMITS, max_transaction_bytes=32_768)
     with pytest.raises(LedgerError, match="M1;1 exceeds this ledger's max_transaction_bytes"):
         list(packed([described(0, 10), described(1, 40_000)], limits))
+
+
+def test_a_full_transaction_of_the_longest_named_author_is_within_the_limit():
+    author = Identity("m" * 64 + "/" + "n" * 64, SigningKey.generate())
+    operation = register_model(described(0, 20_000))
+    raw = sign_transaction(bytes(32), [author], [operation], 2**62).raw
+    envelope = len(raw) - Cost.of(operation, DEFAULT_LIMITS).size
+    assert envelope + Room.of(DEFAULT_LIMITS).size <= DEFAULT_LIMITS.max_transaction_bytes

@@ -161,7 +161,7 @@ async def test_a_negative_height_is_refused(node: FakeNode, height: int) -> None
 
 def test_reading_needs_no_server_part() -> None:
     folder = Path(__file__).parents[3] / "node" / "twinledger" / "client"
-    for source in folder.glob("*.py"):
+    for source in folder.rglob("*.py"):
         text = source.read_text()
         for part in ("twinledger.execution", "plyvel", "networkx", "twinledger.storage"):
             assert f"import {part}" not in text

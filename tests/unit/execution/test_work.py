@@ -7,13 +7,13 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, UTILITY, Chain
 from tests.unit.ledger.wire import admit, create, set_, update
-from twinledger.execution import work
 from twinledger.execution.prepare import prepare
 from twinledger.execution.transaction import parse
 from twinledger.execution.work import work_of
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits
 from twinledger.ledger.roles import Role
+from twinledger.twins.operations import registry
 from twinledger.twins.operations.registry import KINDS
 
 CREATES_A_TWIN = work_of(parse(Chain().sign(create("a")), DEFAULT_LIMITS))
@@ -72,8 +72,8 @@ def test_a_transaction_that_no_block_has_room_for_is_refused():
 
 
 def test_every_operation_fits_the_smallest_budget():
-    authors = RANGES["max_authors"][1] * work._AUTHOR
-    dearest = max(kind.work for kind in KINDS.values()) + work._TRANSACTION + authors
+    authors = RANGES["max_authors"][1] * registry._AUTHOR_WORK
+    dearest = max(kind.work for kind in KINDS.values()) + registry._TRANSACTION_WORK + authors
     assert dearest <= RANGES["max_block_work"][0]
 
 

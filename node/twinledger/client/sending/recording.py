@@ -17,6 +17,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples, batch_message, check_not_ahead, cut_into_batches
+from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
 from twinledger.client.wire import PropertyValue, to_message
@@ -24,12 +25,9 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import from_wire
-from twinledger.twins.operations.registry import read_operation
 from twinledger.v1 import telemetry_pb2
 
-_ENVELOPE_BYTES: Final = 1_024
-"""More than a transaction of one author needs besides its operations."""
-_SHARE_OF_BLOCK: Final = 4
+_PER_BLOCK: Final = 4
 """A transaction takes at most a quarter of a block's work, so that others' are not held up."""
 _SAMPLE_BYTES: Final = 18
 """The most that a time and a number take in a batch, until the year 4000."""
@@ -94,8 +92,7 @@ class _Batch(NamedTuple):
     twin_id: str
     samples: Samples
     message: telemetry_pb2.Batch
-    size: int
-    work: int
+    cost: Cost
 
 
 class Recorder:
@@ -217,7 +214,8 @@ def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[l
         for each in cut_into_batches(of_series)
         for batch in _fitting_batches(twin_id, series, each, limits)
     )
-    return [*_transactions(batches, limits)]
+    room = Room.of(limits, per_block=_PER_BLOCK)
+    return [*room.pack((each.twin_id, each.cost, each) for each in batches)]
 
 
 def operations_of(batches: Iterable[_Batch]) -> list[Operation]:
@@ -234,18 +232,7 @@ def _operation(twin_id: str, batches: list[telemetry_pb2.Batch]) -> Operation:
 
 def _batch(twin_id: str, series: str, samples: Samples, limits: Limits) -> _Batch:
     message = batch_message(series, samples)
-    operation = _operation(twin_id, [message])
-    kind, parsed = read_operation(operation, limits)
-    work = kind.work + (kind.extra_work(parsed, 1) if kind.extra_work else 0)
-    return _Batch(twin_id, samples, message, operation.ByteSize() + 4, work)
-
-
-def _share(size: int, work: int, limits: Limits) -> float:
-    """Returns how many transactions so many bytes and so much work fill."""
-    return max(
-        size / (limits.max_transaction_bytes - _ENVELOPE_BYTES),
-        work * _SHARE_OF_BLOCK / limits.max_block_work,
-    )
+    return _Batch(twin_id, samples, message, Cost.of(_operation(twin_id, [message]), limits))
 
 
 def _parts(samples: Samples, count: int) -> list[Samples]:
@@ -259,29 +246,12 @@ def _fitting_batches(
     """Cuts a batch further, until each part fits a transaction."""
     for part in _parts(samples, 1 + len(samples) * _SAMPLE_BYTES // limits.max_transaction_bytes):
         batch = _batch(twin_id, series, part, limits)
-        share = _share(batch.size, batch.work, limits)
+        share = Room.of(limits, per_block=_PER_BLOCK).share(batch.cost)
         if len(part) == 1 or share <= 1:
             yield batch
         else:
             for smaller in _parts(part, math.ceil(share * 1.05)):  # each repeats the fixed costs
                 yield from _fitting_batches(twin_id, series, smaller, limits)
-
-
-def _transactions(batches: Iterable[_Batch], limits: Limits) -> Iterator[list[_Batch]]:
-    packed: list[_Batch] = []
-    size = work = 0
-    twins = set[str]()
-    for batch in batches:
-        has_operation = batch.twin_id in twins or len(twins) < limits.max_operations
-        fits = _share(size + batch.size, work + batch.work, limits) <= 1
-        if packed and not (has_operation and fits):
-            yield packed
-            packed, size, work, twins = [], 0, 0, set()
-        packed.append(batch)
-        twins.add(batch.twin_id)
-        size, work = size + batch.size, work + batch.work
-    if packed:
-        yield packed
 
 
 def _unrecorded(batches: Iterable[_Batch], error: LedgerError) -> list[Unrecorded]:

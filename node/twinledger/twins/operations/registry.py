@@ -6,7 +6,7 @@ disagree. So no program starts with an operation that it could not execute, weig
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.consortium.operations import evidence, governance, identities, nodes
@@ -26,6 +26,10 @@ from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.v1 import operation_pb2
 
 Kind: TypeAlias = OperationKind[Any, Any]
+
+_TRANSACTION_WORK: Final = 40
+_AUTHOR_WORK: Final = 10
+"""The cost of each author, once and again per operation: any of them may hold the permission."""
 
 
 def register(twin_kinds: Iterable[Kind], consortium_kinds: Iterable[Kind]) -> dict[str, Kind]:
@@ -91,6 +95,16 @@ def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOp
         raise LedgerError(Code.UNKNOWN_OPERATION)
     kind = KINDS[field]
     return ParsedOperation(kind, kind.read(getattr(message, field), limits))
+
+
+def work_of_operations(operations: Sequence[ParsedOperation], authors: int) -> int:
+    """Returns the most that a transaction of these operations and so many authors costs."""
+    work = _TRANSACTION_WORK + _AUTHOR_WORK * authors * (1 + len(operations))
+    for kind, operation in operations:
+        work += kind.work
+        if kind.extra_work is not None:
+            work += kind.extra_work(operation, authors)
+    return work
 
 
 def disclose(message: operation_pb2.Operation, viewer: Viewer) -> operation_pb2.Operation | None:

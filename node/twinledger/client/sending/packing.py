@@ -1,0 +1,70 @@
+"""Divides operations among as few transactions of one author as the ledger's limits allow."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple, Self, TypeVar
+
+from twinledger.client.operations import Operation
+from twinledger.ledger.limits import Limits
+from twinledger.twins.operations.registry import read_operation, work_of_operations
+
+_Item = TypeVar("_Item")
+
+_ENVELOPE_BYTES: Final = 512
+"""More than a transaction of one author has besides its operations."""
+_FIELD_BYTES: Final = 4
+"""The most that an operation's tag and length take."""
+_ENVELOPE_WORK: Final = work_of_operations((), authors=1)
+
+
+class Cost(NamedTuple):
+    """The bytes and the work that an operation adds to a transaction."""
+
+    size: int
+    work: int
+
+    @classmethod
+    def of(cls, operation: Operation, limits: Limits) -> Self:
+        """Returns the cost of an operation, or raises the error of a malformed one."""
+        work = work_of_operations([read_operation(operation, limits)], authors=1)
+        return cls(operation.ByteSize() + _FIELD_BYTES, work - _ENVELOPE_WORK)
+
+
+class Room(NamedTuple):
+    """The bytes, the work and the number of operations that one transaction has room for."""
+
+    size: int
+    work: int
+    operations: int
+
+    @classmethod
+    def of(cls, limits: Limits, *, per_block: int = 1) -> Self:
+        """Returns the room of a transaction if `per_block` full ones are to fit a block's work."""
+        return cls(
+            limits.max_transaction_bytes - _ENVELOPE_BYTES,
+            limits.max_block_work // per_block - _ENVELOPE_WORK,
+            limits.max_operations,
+        )
+
+    def share(self, cost: Cost) -> float:
+        """Returns how many transactions a cost fills."""
+        return max(cost.size / self.size, cost.work / self.work)
+
+    def pack(self, items: Iterable[tuple[str, Cost, _Item]]) -> Iterator[list[_Item]]:
+        """Yields the items of each transaction, in order. One that is too large stands alone.
+
+        Each item comes with its subject and its cost. Neighbours with the same subject count as one
+        operation.
+        """
+        packed: list[_Item] = []
+        size = work = operations = 0
+        previous = None
+        for subject, cost, item in items:
+            size, work = size + cost.size, work + cost.work
+            operations += subject != previous
+            if packed and (size > self.size or work > self.work or operations > self.operations):
+                yield packed
+                packed, size, work, operations = [], cost.size, cost.work, 1
+            packed.append(item)
+            previous = subject
+        if packed:
+            yield packed
