@@ -112,6 +112,17 @@ class Policy:
                 if above in self._sign_offs:
                     yield _read_sign_off(above, self._sign_offs[above])
 
+    def guarded_inside(self, paths: Iterable[str], time_us: int) -> str | None:
+        """Returns one of the paths that has a revocation or a sign-off below it, or None."""
+        prefixes = tuple([f"{path}/" for path in paths])
+        if not prefixes:
+            return None
+        revocations = [item for item in self._rules.items() if item[0].endswith(_REVOKE)]
+        for key, stored in (*revocations, *self._sign_offs.items()):
+            if key.startswith(prefixes) and _in_force(stored, time_us):
+                return next(filter(key.startswith, prefixes))[:-1]
+        return None
+
     def without_expired(self, time_us: int) -> Policy:
         """Returns the policy without the rules and sign-offs that have expired at a block time."""
         return Policy(

@@ -1435,6 +1435,9 @@ class Transaction:
                 record["properties"] -= 1
                 continue
             value = value_of(getattr(change, how))
+            rules, sign_offs = self.policy(m.twin_id)
+            guards = [*(each for each in rules if each.endswith(" REVOKE")), *sign_offs]
+            need(type(value) is not dict or not any(g.startswith(f"{name}/") for g in guards))
             if old is None:
                 need(not any(key[:at] in self.state for at in range(len(key)) if key[at] == "/"))
                 need(not any(other.startswith(f"{key}/") for other in self.state))

@@ -197,6 +197,11 @@ def unrelated_model(chain: Chain) -> bytes:
     return chain.sign(migrate("new", other))
 
 
+def whole_map(chain: Chain) -> bytes:
+    guard = put_sign_off("pump", 1, ["member:maker"], Permission.WRITE, path="reported/x/y")
+    return chain.sign(guard, update("pump", set_("x", {"y": 1})))
+
+
 def without_model(chain: Chain) -> bytes:
     passing(chain, ChangeRules((("require_models", 1),)))
     return chain.sign(create("new"))
@@ -233,6 +238,7 @@ GOVERNANCE: dict[Code, Callable[[Chain], bytes]] = {
     Code.MEMBER_NAME_USED: removed,
     Code.MODEL_REQUIRED: without_model,
     Code.MODEL_UNRELATED: unrelated_model,
+    Code.GUARDED_PART: whole_map,
     Code.TOO_MANY_COMMANDS: lambda chain: chain.sign(commanding(chain, 8)),
     Code.COMMAND_ANSWERED: answering_again,
     Code.COMMAND_EXPIRED: answering_late,

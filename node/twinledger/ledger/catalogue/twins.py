@@ -57,6 +57,11 @@ TWINS: dict[Code, Entry] = {
         "Choose another path, or delete the other property first.",
         STATE,
     ),
+    Code.GUARDED_PART: Entry(
+        "A map cannot be written whole where a sign-off or a revocation applies to a part of it",
+        "Set its entries one by one, such as limits/high. If it is stored whole, delete it first.",
+        STATE,
+    ),
     Code.WRONG_TYPE: Entry(
         "The value has another type than it must have here",
         "Increment only numbers, and only by numbers.",

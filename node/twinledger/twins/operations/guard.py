@@ -7,7 +7,7 @@ from the twin's records needs `Guard.shows` or `Guard.shows_twin` first.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from twinledger.consortium.identities import IdentityRecord
@@ -71,6 +71,13 @@ class Guard(NamedTuple):
             detail = f"to change {self.part(sign_off.path)}, {sign_off.required} of these must sign"
             detail += f": {parties}"
         raise LedgerError(Code.SIGN_OFF_MISSING, detail)
+
+    def require_no_guard_inside(self, paths: Iterable[str]) -> None:
+        """Raises GUARDED_PART if maps at these paths could get around a rule for their entries."""
+        if self.replayed:
+            return
+        if path := self.access.policy.guarded_inside(paths, self.access.time_us):
+            raise LedgerError(Code.GUARDED_PART, self.part(path))
 
     def shows(self, path: str) -> bool:
         """Returns whether the first author may read a path."""

@@ -24,6 +24,7 @@ from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.guard import Guard, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
+from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
 from twinledger.twins.records import (
     Action,
@@ -162,7 +163,7 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW,
-            MODEL_VIOLATION or TOO_MANY_PROPERTIES.
+            GUARDED_PART, MODEL_VIOLATION or TOO_MANY_PROPERTIES.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
@@ -249,6 +250,9 @@ def change_properties(
     A twin that is over the limit because a vote lowered it may keep its properties, but not gain
     any.
     """
+    if guard.access.policy is not NO_POLICY:
+        maps = (each.rule_path for each in operation.changes if type(each.value) is dict)
+        guard.require_no_guard_inside(maps)
     grown = _apply_changes(state, guard, operation.changes, context, operation.observed_at_us)
     count, limit = guard.twin.property_count + grown, context.limits.max_properties
     if grown > 0 and count > limit:

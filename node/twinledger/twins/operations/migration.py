@@ -105,7 +105,7 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, MODEL_NOT_FOUND, MODEL_UNRELATED, PATH_CONFLICT, PROPERTY_NOT_FOUND,
-            TOO_MANY_PROPERTIES, MIGRATION_OUTDATED or TWIN_DOES_NOT_FIT.
+            GUARDED_PART, TOO_MANY_PROPERTIES, MIGRATION_OUTDATED or TWIN_DOES_NOT_FIT.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)

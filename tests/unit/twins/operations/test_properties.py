@@ -6,13 +6,14 @@ from typing import Any
 
 import pytest
 
-from tests.unit.execution.chain import Chain
+from tests.unit.execution.chain import START_US, Chain
 from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import create, delete, increment, set_, update
+from tests.unit.ledger.wire import create, delete, increment, put_rule, put_sign_off, set_, update
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import TwinId
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.reading import load_twin, properties
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, PropertyChange
 
@@ -192,3 +193,20 @@ def test_a_damaged_property_stops_the_node(chain: Chain):
     chain.state.leaves[b"property/pump/reported/x"] = encode({"value": 1})
     with refused(Code.DATA_DAMAGED):
         chain.submit(update("pump", increment("x", 1)))
+
+
+@pytest.mark.parametrize("signed", [True, False], ids=["sign-off", "revocation"])
+def test_a_guarded_field_cannot_be_set_inside_a_map(chain: Chain, signed: bool):
+    where: dict[str, Any] = {"path": "reported/motor/limits/high", "expires": START_US + 10}
+    chain.submit(
+        put_sign_off("pump", 1, ["member:maker"], Permission.WRITE, **where)
+        if signed
+        else put_rule("pump", "everyone", Permission.WRITE, effect=Effect.REVOKE, **where),
+        put_rule("pump", "everyone", Permission.WRITE, path="reported/open/high"),
+    )
+    assert outcome(chain, set_("motor/limits", {"high": 99})) == "GUARDED_PART"
+    assert outcome(chain, set_("motor", {"limits": {"high": 99}})) == "GUARDED_PART"
+    beside = [set_(path, {"high": 1}) for path in ("motor/limit", "mot", "open")]
+    assert outcome(chain, *beside) == "COMMITTED"
+    chain.append(time_us=START_US + 10)
+    assert outcome(chain, set_("motor/limits", {"high": 99})) == "COMMITTED"
