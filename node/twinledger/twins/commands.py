@@ -18,7 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import SortedState, StateDraft, StateView, last_of_leaf, split_leaf
+from twinledger.ledger.state import StateDraft, StateView, last_of_leaf, split_leaf
 from twinledger.ledger.untrusted import excerpt
 from twinledger.twins.records import Origin
 
@@ -111,16 +111,6 @@ def name_and_number(text: str) -> tuple[str, int]:
     if parts is None:
         raise LedgerError(Code.BAD_PATH, excerpt(text))
     return names.path(parts[1], PATH_DEPTH_MAX), int(parts[2])
-
-
-def commands(state: SortedState, twin_id: TwinId) -> tuple[Command, ...]:
-    """Returns the requests that a twin keeps, oldest first."""
-    prefix = REQUESTS + f"{twin_id}/".encode()
-    requests = [
-        Command.read(twin_id, f"command/{key[len(prefix) :].decode()}", _fields(raw))
-        for key, raw in state.scan(prefix)
-    ]
-    return tuple(sorted(requests, key=lambda each: each.number))
 
 
 def _fields(raw: bytes) -> dict[str, Any]:

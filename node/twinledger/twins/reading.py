@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import SortedState, StateView
 from twinledger.twins import state_keys
-from twinledger.twins.records import Property, Relationship, Series, TwinRecord
+from twinledger.twins.records import Relationship, TwinRecord
+from twinledger.twins.state_kinds import RELATIONSHIP, leaf_records, twin_content
 
 
 def find_twin(state: StateView, twin_id: TwinId) -> TwinRecord | None:
@@ -47,35 +48,7 @@ def twins(state: SortedState, prefix: str = "") -> Iterator[TwinRecord]:
         yield TwinRecord.decode(TwinId(key[len(state_keys.TWINS) :].decode()), raw)
 
 
-def properties(state: SortedState, twin_id: TwinId) -> tuple[Property, ...]:
-    """Returns a twin's properties in byte order of section (desired, reported) and path."""
-    prefix = state_keys.properties_prefix(twin_id)
-    return tuple(
-        [_read_property(key[len(prefix) :].decode(), raw) for key, raw in state.scan(prefix)]
-    )
-
-
-def _read_property(suffix: str, raw: bytes) -> Property:
-    section, _, path = suffix.partition("/")
-    return Property.decode(PropertyPath(path), Section(section), raw)
-
-
 def relationships(state: SortedState, twin_id: TwinId) -> tuple[Relationship, ...]:
     """Returns a twin's outgoing relationships in byte order of name and target."""
-    prefix = state_keys.relationships_prefix(twin_id)
-    return tuple(
-        [_read_relationship(key[len(prefix) :].decode(), raw) for key, raw in state.scan(prefix)]
-    )
-
-
-def _read_relationship(suffix: str, raw: bytes) -> Relationship:
-    name, _, target_id = suffix.partition("/")
-    return Relationship.decode(RelationshipName(name), TwinId(target_id), raw)
-
-
-def series(state: SortedState, twin_id: TwinId) -> tuple[Series, ...]:
-    """Returns a twin's series in byte order of their names."""
-    prefix = state_keys.series_key(twin_id, "")
-    return tuple(
-        [Series.decode(key[len(prefix) :].decode(), raw) for key, raw in state.scan(prefix)]
-    )
+    leaves = leaf_records(state.scan, twin_id, [RELATIONSHIP])
+    return tuple(twin_content(twin_id, leaves)[RELATIONSHIP.plural])

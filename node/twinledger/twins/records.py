@@ -6,10 +6,10 @@ hashes the record without that field.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -211,10 +211,11 @@ class Property:
         return record_to_json(self, value=value_to_json(self.value))
 
     @classmethod
-    def decode(cls, path: PropertyPath, section: Section, raw: bytes) -> Property:
-        """Reads the record in the state, or raises DATA_DAMAGED."""
-        origin, _, value = split_leaf(PROPERTY_FORM, raw)
-        return cls(path, section, value, Origin.read(origin))
+    def read(cls, _twin_id: str, leaf_key: str, record: Mapping[str, Any]) -> Property:
+        """Reads a leaf of a twin's tree, given its key and its decoded record."""
+        section, _, path = leaf_key.partition("/")
+        origin = Origin.read(record["origin"])
+        return cls(PropertyPath(path), Section(section), record["value"], origin)
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,9 +227,10 @@ class Relationship:
     origin: Origin
 
     @classmethod
-    def decode(cls, name: RelationshipName, target_id: TwinId, raw: bytes) -> Relationship:
-        """Reads the record in the state, or raises DATA_DAMAGED."""
-        return cls(name, target_id, relationship_origin(raw))
+    def read(cls, _twin_id: str, leaf_key: str, record: Mapping[str, Any]) -> Relationship:
+        """Reads a leaf of a twin's tree, given its key and its decoded record."""
+        _, name, target_id = leaf_key.split("/", 2)
+        return cls(RelationshipName(name), TwinId(target_id), Origin.read(record["origin"]))
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,10 +258,16 @@ class Series:
         return record_to_json(self, value=value_to_json(self.value))
 
     @classmethod
-    def decode(cls, name: str, raw: bytes) -> Series:
-        """Reads the record in the state, or raises DATA_DAMAGED."""
-        count, earliest_us, latest_us, origin, _, value = split_leaf(SERIES_FORM, raw)
-        return cls(name, count, earliest_us, latest_us, value, Origin.read(origin))
+    def read(cls, _twin_id: str, leaf_key: str, record: Mapping[str, Any]) -> Series:
+        """Reads a leaf of a twin's tree, given its key and its decoded record."""
+        return cls(
+            name=leaf_key.partition("/")[2],
+            count=record["count"],
+            earliest_us=record["earliest_us"],
+            latest_us=record["latest_us"],
+            value=record["value"],
+            origin=Origin.read(record["origin"]),
+        )
 
 
 class SeriesSpan(NamedTuple):

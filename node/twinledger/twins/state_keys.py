@@ -19,11 +19,6 @@ def twin_key(twin_id: TwinId) -> bytes:
     return f"twin/{twin_id}".encode()
 
 
-def properties_prefix(twin_id: TwinId) -> bytes:
-    """Returns the prefix of the state keys of a twin's properties."""
-    return f"property/{twin_id}/".encode()
-
-
 def property_key(twin_id: TwinId, section: Section, path: str) -> bytes:
     """Returns the state key of a property."""
     return f"property/{twin_id}/{section.value}/{path}".encode()
@@ -32,11 +27,6 @@ def property_key(twin_id: TwinId, section: Section, path: str) -> bytes:
 def property_leaf_key(section: Section, path: str) -> bytes:
     """Returns the key of a property in its twin's tree."""
     return f"{section.value}/{path}".encode()
-
-
-def relationships_prefix(twin_id: TwinId) -> bytes:
-    """Returns the prefix of the state keys of a twin's outgoing relationships."""
-    return f"relationship/{twin_id}/".encode()
 
 
 def relationship_key(twin_id: TwinId, name: RelationshipName, target_id: TwinId) -> bytes:

@@ -17,10 +17,10 @@ The table is in `twins` because that is the lowest layer that knows all kinds.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from twinledger.consortium.configuration import CONFIGURATION_KEY
 from twinledger.consortium.convictions import CONVICTIONS, Conviction
@@ -52,7 +52,15 @@ from twinledger.ledger.untrusted import quoted
 from twinledger.twins import commands, tallies
 from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
 from twinledger.twins.policy import POLICIES, Policy
-from twinledger.twins.records import PROPERTY_FORM, RELATIONSHIP_FORM, SERIES_FORM, TwinRecord
+from twinledger.twins.records import (
+    PROPERTY_FORM,
+    RELATIONSHIP_FORM,
+    SERIES_FORM,
+    Property,
+    Relationship,
+    Series,
+    TwinRecord,
+)
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS, series_leaf_key
 from twinledger.twins.totals import TOTALS, PeriodRecord, TotalsKey
 from twinledger.twins.tree import TwinLeaf
@@ -131,10 +139,12 @@ class TwinLeafKind(StateKind):
 
     Attributes:
         name: The noun for one record.
-        plural: The noun for several. A verified proof lists the records under it.
+        plural: The noun for several. It names the field of a `Twin` that lists them.
         form: The canonical map of a record. It has the keys `origin` and `salt`.
         check_name: Raises a LedgerError unless a leaf's key can have this text after its first
             segment.
+        read: Returns what reads show of a leaf, given the twin's id, the leaf's key and its decoded
+            record.
         sections: If given, REST begins with one of them and is the leaf's key. Otherwise the
             leaf's key is PREFIX REST.
     """
@@ -143,6 +153,7 @@ class TwinLeafKind(StateKind):
     plural: str
     form: MapForm
     check_name: Callable[[str], object]
+    read: Callable[[str, str, Mapping[str, Any]], object]
     sections: tuple[bytes, ...] = ()
 
 
@@ -207,6 +218,7 @@ PROPERTY: Final = TwinLeafKind(
     name="property",
     plural="properties",
     form=PROPERTY_FORM,
+    read=Property.read,
     check_name=lambda path: names.path(path, PATH_DEPTH_MAX),
     sections=tuple([f"{section.value}/".encode() for section in Section]),
     count=lambda state, key, _: tallies.add_property(state, key),
@@ -217,6 +229,7 @@ RELATIONSHIP: Final = TwinLeafKind(
     name="relationship",
     plural="relationships",
     form=RELATIONSHIP_FORM,
+    read=Relationship.read,
     check_name=_check_relationship_name,
     indexes=(INCOMING,),
     count=tallies.add_relationship,
@@ -227,6 +240,7 @@ SERIES: Final = TwinLeafKind(
     name="series",
     plural="series",
     form=SERIES_FORM,
+    read=Series.read,
     check_name=lambda series: names.path(series, PATH_DEPTH_MAX),
     count=_count_series,
 )
@@ -236,6 +250,7 @@ COMMAND: Final = TwinLeafKind(
     name="command",
     plural="commands",
     form=commands.COMMAND_FORM,
+    read=commands.Command.read,
     check_name=commands.name_and_number,
 )
 
@@ -360,18 +375,34 @@ def twin_leaf(leaf_key: bytes, raw: bytes) -> TwinLeaf:
     return TwinLeaf(leaf_key, salt, record)
 
 
-def twin_leaves(
-    scan: Callable[[bytes], Iterable[tuple[bytes, bytes]]], twin_id: TwinId
-) -> dict[bytes, TwinLeaf]:
-    """Returns the leaves of all kinds in a twin's tree by key, or raises DATA_DAMAGED.
+_Scan = Callable[[bytes], Iterable[tuple[bytes, bytes]]]
+"""Returns the records of the state whose keys begin with a prefix."""
 
-    Args:
-        scan: Returns the records of the state whose keys begin with a prefix.
-        twin_id: The twin.
-    """
-    leaves: dict[bytes, TwinLeaf] = {}
-    for kind in TABLE.leaf_kinds:
+
+def leaf_records(
+    scan: _Scan, twin_id: TwinId, kinds: Iterable[TwinLeafKind] = ()
+) -> Iterator[tuple[bytes, bytes]]:
+    """Yields the key in a twin's tree and the record of each leaf; by default of all kinds."""
+    for kind in kinds or TABLE.leaf_kinds:
         for key, raw in scan(kind.prefix + twin_id.encode() + b"/"):
             if position := leaf_position(key, Code.DATA_DAMAGED):
-                leaves[position.key] = twin_leaf(position.key, raw)
-    return leaves
+                yield position.key, raw
+
+
+def twin_leaves(scan: _Scan, twin_id: TwinId) -> dict[bytes, TwinLeaf]:
+    """Returns the leaves of all kinds in a twin's tree by key, or raises DATA_DAMAGED."""
+    return {key: twin_leaf(key, raw) for key, raw in leaf_records(scan, twin_id)}
+
+
+def twin_content(twin_id: str, leaves: Iterable[tuple[bytes, bytes]]) -> dict[str, list[Any]]:
+    """Returns what reads show of leaves, under each kind's `plural`, or raises DATA_DAMAGED.
+
+    Each leaf is its key and its record, from the state or, without the salt, from a proof.
+    """
+    content: dict[str, list[Any]] = {kind.plural: [] for kind in TABLE.leaf_kinds}
+    for key, raw in leaves:
+        kind, record = twin_leaf_kind(key, Code.DATA_DAMAGED), decode_leaf(raw)
+        if type(record) is not dict or record.keys() | {"salt"} != set(kind.form.keys):
+            raise LedgerError(Code.DATA_DAMAGED, f"the record of a {kind.name}")
+        content[kind.plural].append(kind.read(twin_id, key.decode("ascii"), record))
+    return content

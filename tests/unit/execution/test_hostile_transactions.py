@@ -13,6 +13,7 @@ import pytest
 from tests.unit.execution.chain import Chain, Judged, MemoryState, identities, judged
 from tests.unit.execution.hostile import Hostile, copied, founded
 from tests.unit.ledger.wire import create
+from tests.unit.twins.content import properties
 from twinledger.consensus import EntryKind
 from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.distinct import describe_duplicate
@@ -25,7 +26,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay
 from twinledger.twins.policy import Policy
-from twinledger.twins.reading import properties, relationships, twins
+from twinledger.twins.reading import relationships, twins
 from twinledger.twins.state_kinds import StateLeafKind, kind_of
 
 SEEDS: Final = 100

@@ -8,6 +8,7 @@ from typing import Any, Final
 from tests.unit.execution.chain import MAKER, SECOND_US, Chain, identities, signer
 from tests.unit.execution.hostile import Hostile, ground, voting
 from tests.unit.ledger.wire import admit, batch, create
+from tests.unit.twins.content import properties
 from tests.unit.twins.models import build
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, Limits
@@ -17,7 +18,7 @@ from twinledger.ledger.values import to_wire
 from twinledger.twins.commands import load_list
 from twinledger.twins.models import model_of
 from twinledger.twins.models.table import lines_of
-from twinledger.twins.reading import properties, relationships, twins
+from twinledger.twins.reading import relationships, twins
 from twinledger.v1 import governance_pb2, model_pb2
 from twinledger.v1.operation_pb2 import Operation
 

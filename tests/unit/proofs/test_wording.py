@@ -18,6 +18,7 @@ from tests.unit.proofs.cases import PUMP, cases, world
 from tests.unit.proofs.test_misleading import claim_of, spoilt
 from tests.unit.proofs.test_verify import head_proof
 from tests.unit.proofs.world import World
+from tests.unit.twins import content
 from twinledger.client import Twin, operations
 from twinledger.consortium.governance.changes import AdmitMember
 from twinledger.consortium.governance.plan import ground_of
@@ -26,7 +27,7 @@ from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import to_json
-from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.untrusted import legible_quote
 from twinledger.proofs.building.histories import history_claim
@@ -37,7 +38,7 @@ from twinledger.proofs.verify import trusted_head, verify
 from twinledger.proofs.wording.leaves import LEAF_WORDS
 from twinledger.proofs.wording.operations import ACTIONS, complete, describe
 from twinledger.proofs.wording.phrases import moment, value
-from twinledger.twins.records import Property, Relationship
+from twinledger.twins.reading import relationships
 from twinledger.v1.operation_pb2 import Operation
 
 DAY = "22 November 2026"
@@ -230,12 +231,8 @@ def test_a_proven_twin_has_the_json_of_a_twin_that_was_read():
     creation = operations.create_twin("t", set={"a/b": b"\x00"}, desired={"n": 1.0})
     ledger.append(ledger.sign(create("u"), creation, relate("t", "r", "u")))
     facts = proven(ledger, ledger.builder().twin_claim(TwinId("t"))).claim.facts["twin"]
-    state = ledger.state.leaves
-    properties = tuple(
-        Property.decode(PropertyPath(path), section, state[f"property/t/{section}/{path}".encode()])
-        for section, path in ((Section.DESIRED, "n"), (Section.REPORTED, "a/b"))
-    )
-    link = Relationship.decode(RelationshipName("r"), TwinId("u"), state[b"relationship/t/r/u"])
+    properties = content.properties(ledger.state, TwinId("t"))
+    (link,) = relationships(ledger.state, TwinId("t"))
     history_head = bytes.fromhex(facts["history_head"])
     read = Twin("t", "", "utility", 2, history_head, False, None, 1, properties, (link,))
     assert facts == to_json(read)

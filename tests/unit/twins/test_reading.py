@@ -7,6 +7,7 @@ import pytest
 from tests.unit.execution.chain import START_US, UTILITY, Chain
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import create, relate, retire, set_, update
+from tests.unit.twins.content import properties
 from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
@@ -15,7 +16,6 @@ from twinledger.twins.reading import (
     find_twin,
     load_active_twin,
     load_twin,
-    properties,
     relationships,
     twins,
 )

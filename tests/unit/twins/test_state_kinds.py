@@ -28,6 +28,7 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
 from twinledger.node.certifying.state_difference import state_difference
+from twinledger.node.services.rendering import twin_message
 from twinledger.proofs.verify import verify
 from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords
 from twinledger.proofs.wording.operations import complete
@@ -56,6 +57,7 @@ from twinledger.twins.state_kinds import (
     Readers,
     StateIndex,
     TwinLeafKind,
+    leaf_records,
 )
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1.peer_service_pb2 import StateLeaf, StateValue
@@ -76,6 +78,7 @@ NOTE = TwinLeafKind(
     plural="notes",
     form=NOTE_FORM,
     check_name=names.relationship,
+    read=lambda _twin_id, _key, record: record["text"],
     indexes=(BY_TEXT,),
 )
 NOTE_WORDS = LeafWords(
@@ -186,6 +189,12 @@ def test_a_new_kind_is_summarized_in_its_own_words_and_only_where_it_occurs(ledg
     assert 'held the note "new" on pump' in summary(ask.twin_property("pump", "note/seal"))
     assert "held no note/cap on pump" in summary(ask.twin_property("pump", "note/cap"))
     assert "exactly 1 property and 0 relationships for it" in summary(ask.twin("tank"))
+
+
+def test_a_plain_read_fails_rather_than_leave_out_a_kind_that_it_cannot_show(ledger: Ledger):
+    store, pump = ledger.stored.store, TwinId("pump")
+    with pytest.raises(AttributeError, match="notes"):
+        twin_message(load_twin(store, pump), leaf_records(store.scan, pump))
 
 
 def test_a_kind_without_words_is_refused():

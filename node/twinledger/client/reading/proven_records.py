@@ -7,16 +7,13 @@ checked against the proven audit path.
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
 from twinledger.client.records.chain import Block
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin, TwinSummary
-from twinledger.client.wire import PropertyValue
-from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.names import PropertyPath, RelationshipName, Section, TwinId
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import operation_messages
 from twinledger.proofs import signed_transactions
@@ -31,10 +28,8 @@ from twinledger.proofs.claims import (
     TwinClaim,
 )
 from twinledger.twins import records
-from twinledger.twins.commands import Command
 from twinledger.twins.operations import registry
-from twinledger.twins.records import Origin, Property, Relationship, Series
-from twinledger.twins.state_kinds import COMMAND, PROPERTY, RELATIONSHIP, SERIES, twin_leaf_kind
+from twinledger.twins.state_kinds import twin_content
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1 import twin_service_pb2
 
@@ -46,9 +41,8 @@ def twin_of(claim: TwinClaim | PartsClaim, height: int) -> Twin:
     if isinstance(claim, TwinClaim):
         record = _record(claim.id, claim.twin.record)
         return twin_with_leaves(record, claim.leaves, height, partial=False)
-    (part,) = claim.twins
-    leaves = tuple([each.leaf for each in part.leaves])
-    return twin_with_leaves(_record(part.id, part.record), leaves, height, partial=True)
+    (twin,) = twins_of(claim, height).values()
+    return twin
 
 
 def summaries_of(claim: PartsClaim, height: int) -> dict[str, TwinSummary]:
@@ -56,13 +50,11 @@ def summaries_of(claim: PartsClaim, height: int) -> dict[str, TwinSummary]:
     return {each.id: _summary(_record(each.id, each.record), height) for each in claim.twins}
 
 
-def relationships_of(claim: PartsClaim) -> dict[str, tuple[Relationship, ...]]:
-    """Returns the relationships of a claim, by source twin."""
+def twins_of(claim: PartsClaim, height: int) -> dict[str, Twin]:
+    """Returns the twins of a claim by id, each with the leaves that the claim discloses."""
     return {
-        part.id: tuple(
-            _relationship(key, _leaf(each.leaf))
-            for each in part.leaves
-            if (key := each.leaf.key.decode("ascii")).startswith(_RELATIONSHIP)
+        part.id: twin_with_leaves(
+            _record(part.id, part.record), [each.leaf for each in part.leaves], height, partial=True
         )
         for part in claim.twins
     }
@@ -76,17 +68,8 @@ def twin_with_leaves(
     partial: bool,
 ) -> Twin:
     """Returns the twin of a record and its leaves, which are in order of key."""
-    disclosed = [
-        (twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY), leaf.key.decode("ascii"), _leaf(leaf))
-        for leaf in leaves
-    ]
-    return _summary(record, height).with_content(
-        (_property(k, v) for kind, k, v in disclosed if kind is PROPERTY),
-        (_relationship(k, v) for kind, k, v in disclosed if kind is RELATIONSHIP),
-        (_series(k, v) for kind, k, v in disclosed if kind is SERIES),
-        (Command.read(record.twin_id, k, v) for kind, k, v in disclosed if kind is COMMAND),
-        partial=partial,
-    )
+    content = twin_content(record.twin_id, [(leaf.key, leaf.record) for leaf in leaves])
+    return _summary(record, height).with_content(**content, partial=partial)
 
 
 def _record(twin_id: str, raw: bytes) -> records.TwinRecord:
@@ -104,29 +87,6 @@ def _summary(twin: records.TwinRecord, height: int) -> TwinSummary:
         successor=twin.successor_id,
         height=height,
     )
-
-
-_RELATIONSHIP = RELATIONSHIP.prefix.decode()
-
-
-def _leaf(leaf: DisclosedLeaf | TwinLeaf) -> dict[str, Any]:
-    record: Any = decode(leaf.record)
-    return dict(record)
-
-
-def _property(key: str, record: dict[str, Any]) -> Property:
-    section, _, path = key.partition("/")
-    value: PropertyValue = record["value"]
-    return Property(PropertyPath(path), Section(section), value, Origin.read(record["origin"]))
-
-
-def _relationship(key: str, record: dict[str, Any]) -> Relationship:
-    name, _, target_id = key.removeprefix(_RELATIONSHIP).partition("/")
-    return Relationship(RelationshipName(name), TwinId(target_id), Origin.read(record["origin"]))
-
-
-def _series(key: str, record: dict[str, Any]) -> Series:
-    return Series(key.partition("/")[2], **{**record, "origin": Origin.read(record["origin"])})
 
 
 def block_of(claim: BlockClaim) -> Block:

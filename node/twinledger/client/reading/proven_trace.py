@@ -1,9 +1,10 @@
 """Rebuilds a trace from proofs; the node's own trace is only a hint of what to have proven."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import TypeAlias
 
-from twinledger.client.reading.proven_records import relationships_of, summaries_of
+from twinledger.client.reading.proven_records import twins_of
 from twinledger.client.records.twins import Trace, TracedRelationship, TracedTwin, Twin
 from twinledger.proofs.claims import PartsClaim
 from twinledger.v1 import twin_service_pb2
@@ -22,11 +23,9 @@ def keys_of(hint: Trace) -> Iterator[tuple[str, str]]:
 
 def merge(twins: dict[str, Twin], claim: PartsClaim, height: int) -> None:
     """Adds the twins and relationships that a claim proves to `twins`."""
-    relationships = relationships_of(claim)
-    for twin_id, twin in summaries_of(claim, height).items():
+    for twin_id, twin in twins_of(claim, height).items():
         previous = twins[twin_id].relationships if twin_id in twins else ()
-        proven = (*previous, *relationships.get(twin_id, ()))
-        twins[twin_id] = twin.with_content((), proven, (), partial=True)
+        twins[twin_id] = replace(twin, relationships=(*previous, *twin.relationships))
 
 
 def walk(

@@ -115,8 +115,8 @@ class TwinSummary:
         self,
         properties: Iterable[Property],
         relationships: Iterable[Relationship],
-        series: Iterable[Series] = (),
-        commands: Iterable[Command] = (),
+        series: Iterable[Series],
+        commands: Iterable[Command],
         *,
         partial: bool,
     ) -> "Twin":

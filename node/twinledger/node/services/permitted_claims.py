@@ -53,7 +53,7 @@ class PermittedClaims:
     def property(self, request: pb.PropertyClaim) -> Claim:
         """Returns the claim of one property or relationship, or of its absence."""
         twin_id, key = self._twin(request.twin_id), request.key.encode()
-        if not self.visibility.reads(twin_id, key):
+        if not self.visibility.readable_keys(twin_id, [key]):
             raise _denied("it is hidden from this identity")
         claim = self.builder.property_claim(twin_id, key, _height(request))
         self.visibility.require_no_neighbour(claim)

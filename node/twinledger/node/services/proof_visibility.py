@@ -21,7 +21,6 @@ from twinledger.twins.state_kinds import (
     StateLeafKind,
     kind_of,
     state_leaf_kind,
-    twin_leaf_kind,
 )
 from twinledger.v1 import twin_service_pb2 as pb
 
@@ -43,12 +42,7 @@ class ProofVisibility:
 
     def readable_keys(self, twin_id: TwinId, keys: Iterable[bytes]) -> list[bytes]:
         """Returns those keys of a twin's tree that the caller may read."""
-        return [key for key in keys if self.reads(twin_id, key)]
-
-    def reads(self, twin_id: TwinId, key: bytes) -> bool:
-        """Returns whether the caller may read a key of a twin's tree; BAD_REQUEST if of no kind."""
-        kind = twin_leaf_kind(key, Code.BAD_REQUEST)
-        return self.visibility.reads_kind(kind, twin_id, key.decode("ascii", "replace"))
+        return [key for key in keys if self.visibility.reads_leaf(twin_id, key)]
 
     def require_whole(self) -> None:
         """Raises ACCESS_DENIED unless the caller may read everything."""

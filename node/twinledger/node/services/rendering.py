@@ -1,8 +1,8 @@
 """Converts records to protobuf messages. Nothing is read or decided here."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import asdict
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Member
@@ -17,6 +17,7 @@ from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
+from twinledger.twins.state_kinds import twin_content
 from twinledger.v1 import (
     block_pb2,
     consortium_service_pb2,
@@ -108,14 +109,8 @@ def block_message(block: StoredBlock) -> block_pb2.Block:
     )
 
 
-def twin_message(
-    twin: TwinRecord,
-    properties: Iterable[Property] = (),
-    relationships: Iterable[Relationship] = (),
-    series: Iterable[Series] = (),
-    commands: Iterable[Command] = (),
-) -> twin_service_pb2.Twin:
-    """Renders a twin."""
+def summary_message(twin: TwinRecord) -> twin_service_pb2.Twin:
+    """Renders a twin's own record."""
     return twin_service_pb2.Twin(
         twin_id=twin.twin_id,
         model=twin.model,
@@ -124,33 +119,41 @@ def twin_message(
         history_head=twin.history_head,
         retired=twin.retired,
         successor_id=twin.successor_id or "",
-        properties=[
-            twin_service_pb2.Property(
-                path=item.path,
-                section=_SECTIONS[item.section],
-                value=to_wire(item.value),
-                origin=origin_message(item.origin),
-            )
-            for item in properties
-        ],
-        relationships=[
-            twin_service_pb2.Relationship(
-                name=item.name, target_id=item.target_id, origin=origin_message(item.origin)
-            )
-            for item in relationships
-        ],
-        series=[
-            twin_service_pb2.Series(
-                name=item.name,
-                count=item.count,
-                earliest_us=item.earliest_us,
-                latest_us=item.latest_us,
-                value=to_wire(item.value),
-                origin=origin_message(item.origin),
-            )
-            for item in series
-        ],
-        commands=map(_command_message, commands),
+    )
+
+
+def twin_message(twin: TwinRecord, leaves: Iterable[tuple[bytes, bytes]]) -> twin_service_pb2.Twin:
+    """Renders a twin with some of its leaves, each given as its key and its record."""
+    message = summary_message(twin)
+    for field, items in twin_content(twin.twin_id, leaves).items():
+        getattr(message, field).extend(map(_LEAF_MESSAGES[field], items))
+    message.commands.sort(key=lambda each: each.number)
+    return message
+
+
+def _property_message(item: Property) -> twin_service_pb2.Property:
+    return twin_service_pb2.Property(
+        path=item.path,
+        section=_SECTIONS[item.section],
+        value=to_wire(item.value),
+        origin=origin_message(item.origin),
+    )
+
+
+def _relationship_message(item: Relationship) -> twin_service_pb2.Relationship:
+    return twin_service_pb2.Relationship(
+        name=item.name, target_id=item.target_id, origin=origin_message(item.origin)
+    )
+
+
+def _series_message(item: Series) -> twin_service_pb2.Series:
+    return twin_service_pb2.Series(
+        name=item.name,
+        count=item.count,
+        earliest_us=item.earliest_us,
+        latest_us=item.latest_us,
+        value=to_wire(item.value),
+        origin=origin_message(item.origin),
     )
 
 
@@ -167,6 +170,14 @@ def _command_message(command: Command) -> twin_service_pb2.Command:
         error=command.error or "",
         origin=origin_message(command.origin),
     )
+
+
+_LEAF_MESSAGES: Final[dict[str, Callable[[Any], object]]] = {
+    "properties": _property_message,
+    "relationships": _relationship_message,
+    "series": _series_message,
+    "commands": _command_message,
+}
 
 
 def totals_message(totals: Totals) -> twin_service_pb2.Totals:

@@ -33,9 +33,8 @@ from twinledger.node.ordering.submission import Settled
 from twinledger.node.services.rendering import receipt_message, twin_message
 from twinledger.node.services.visibility import Visibility
 from twinledger.storage.chain.records import after_prefix
-from twinledger.twins.commands import commands
-from twinledger.twins.reading import find_twin, properties, relationships, series
-from twinledger.twins.state_kinds import TABLE, Readers, kind_of
+from twinledger.twins.reading import find_twin
+from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
@@ -171,13 +170,7 @@ class _StateAfter:
 
 def _twins(state: SortedState, twin_ids: Sequence[TwinId]) -> list[twin_service_pb2.Twin]:
     return [
-        twin_message(
-            twin,
-            properties(state, twin_id),
-            relationships(state, twin_id),
-            series(state, twin_id),
-            commands(state, twin_id),
-        )
+        twin_message(twin, leaf_records(state.scan, twin_id))
         for twin_id in twin_ids
         if (twin := find_twin(state, twin_id))
     ]

@@ -22,7 +22,7 @@ from twinledger.node.calls.methods import (
 )
 from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.ordering.feed import Feed
-from twinledger.node.services.rendering import totals_message, twin_message
+from twinledger.node.services.rendering import summary_message, totals_message, twin_message
 from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
 from twinledger.node.services.visibility import Visibility
 from twinledger.node.services.watchers import Watcher, Watchers
@@ -33,11 +33,11 @@ from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import Access, Ground
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
-from twinledger.twins.commands import commands
 from twinledger.twins.range_totals import combined, covering_keys, of_periods
-from twinledger.twins.reading import load_twin, properties, relationships, series
+from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS, twin_key
+from twinledger.twins.state_kinds import leaf_records
 from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
@@ -107,7 +107,7 @@ class TwinService:
             rest = _twins(state, request.prefix, request.after_id)
             page, next_after_id = _page(rest, request, size, Visibility.of(caller, state))
             return pb.ListTwinsResponse(
-                twins=[twin_message(twin) for twin in page],
+                twins=[summary_message(twin) for twin in page],
                 next_after_id=next_after_id,
                 height=state.applied_height or 0,
             )
@@ -249,19 +249,11 @@ def _past_twin(visibility: Visibility, twin_id: TwinId, height: int) -> pb.GetTw
     return pb.GetTwinResponse(twin=_visible_twin(visibility, leaves, twin), height=height)
 
 
-def _visible_twin(visibility: Visibility, leaves: SortedState, twin: TwinRecord) -> pb.Twin:
-    every = properties(leaves, twin.twin_id)
-    edges = relationships(leaves, twin.twin_id)
-    seen, related = (
-        visibility.properties(twin, every),
-        visibility.relationships(twin.twin_id, edges),
-    )
-    recorded = series(leaves, twin.twin_id)
-    readable = [each for each in recorded if visibility.reads_series(twin.twin_id, each.name)]
-    requests = commands(leaves, twin.twin_id)
-    visible = (seen, related, readable, visibility.commands(twin.twin_id, requests))
-    message = twin_message(twin, *visible)
-    message.partial = sum(map(len, visible)) < sum(map(len, (every, edges, recorded, requests)))
+def _visible_twin(visibility: Visibility, state: SortedState, twin: TwinRecord) -> pb.Twin:
+    leaves = [*leaf_records(state.scan, twin.twin_id)]
+    readable = [(key, raw) for key, raw in leaves if visibility.reads_leaf(twin.twin_id, key)]
+    message = twin_message(twin, readable)
+    message.partial = len(readable) < len(leaves)
     return message
 
 

@@ -6,7 +6,6 @@ even while no block is made.
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from functools import partial
 from typing import Self
 
 from twinledger.consortium.identities import IdentityRecord
@@ -17,13 +16,18 @@ from twinledger.node.calls.authentication import Caller
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, subjects_of
-from twinledger.twins.commands import Command, command_leaf_key
 from twinledger.twins.operations.registry import disclose
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
-from twinledger.twins.records import Property, Relationship, TwinRecord
+from twinledger.twins.records import Relationship, TwinRecord
 from twinledger.twins.state_keys import series_leaf_key
-from twinledger.twins.state_kinds import COMMAND, PROPERTY, RELATIONSHIP, SERIES, Readers, StateKind
+from twinledger.twins.state_kinds import (
+    RELATIONSHIP,
+    SERIES,
+    Readers,
+    StateKind,
+    twin_leaf_kind,
+)
 from twinledger.v1 import twin_service_pb2 as pb
 
 
@@ -96,10 +100,10 @@ class Visibility:
             case Readers.PATH_READERS:
                 return self.reads(twin_id, leaf_key)
 
-    def properties(self, twin: TwinRecord, every: Iterable[Property]) -> tuple[Property, ...]:
-        """Returns those of a twin's properties that the caller may read."""
-        reads = partial(self.reads_kind, PROPERTY, twin.twin_id)
-        return tuple([item for item in every if reads(f"{item.section}/{item.path}")])
+    def reads_leaf(self, twin_id: TwinId, leaf_key: bytes) -> bool:
+        """Returns whether the caller may read a key of a twin's tree; BAD_REQUEST if of no kind."""
+        kind = twin_leaf_kind(leaf_key, Code.BAD_REQUEST)
+        return self.reads_kind(kind, twin_id, leaf_key.decode("ascii", "replace"))
 
     def relationships(self, twin_id: TwinId, every: Iterable[Relationship]) -> list[Relationship]:
         """Returns those of a twin's relationships that the caller may read."""
@@ -112,11 +116,6 @@ class Visibility:
     def reads_series(self, twin_id: TwinId, series: str) -> bool:
         """Returns whether the caller may read one series of a twin."""
         return self.reads_kind(SERIES, twin_id, series_leaf_key(series))
-
-    def commands(self, twin_id: TwinId, every: Iterable[Command]) -> list[Command]:
-        """Returns those of a twin's requests that the caller may read."""
-        reads = partial(self.reads_kind, COMMAND, twin_id)
-        return [item for item in every if reads(command_leaf_key(item.name, item.number))]
 
     def update(self, update: pb.TwinUpdate) -> pb.TwinUpdate:
         """Returns an update as the caller may read it."""

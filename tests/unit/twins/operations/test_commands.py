@@ -14,6 +14,7 @@ from tests.unit.ledger.wire import (
     revoke,
     transfer,
 )
+from tests.unit.twins.content import commands
 from tests.unit.twins.models.build import command, component, model, prop
 from twinledger.client import Operation, Value
 from twinledger.client.operations import answer_command, register_model, send_command
@@ -22,7 +23,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.commands import Command, commands
+from twinledger.twins.commands import Command
 from twinledger.twins.operations.commands import KEPT_MAX
 
 DEVICE, OTHER_DEVICE = signer("utility/device"), signer("utility/other")

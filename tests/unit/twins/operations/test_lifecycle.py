@@ -6,12 +6,13 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain
 from tests.unit.ledger.wire import create, relate, retire, set_, unrelate, update
+from tests.unit.twins.content import properties
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.transaction import TransactionId
-from twinledger.twins.reading import find_twin, load_twin, properties, relationships
+from twinledger.twins.reading import find_twin, load_twin, relationships
 from twinledger.twins.records import Origin, TwinRecord
 from twinledger.v1.operation_pb2 import Operation
 

@@ -18,13 +18,14 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
+from tests.unit.twins.content import properties
 from tests.unit.twins.models.build import array, model, prop, relationship, telemetry
 from twinledger.client.operations import register_model
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.reading import load_twin, properties
+from twinledger.twins.reading import load_twin
 from twinledger.twins.records import Property
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation, PropertyChange
 

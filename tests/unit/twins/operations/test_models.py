@@ -17,6 +17,7 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
+from tests.unit.twins import content
 from tests.unit.twins.models.build import array, command, component, enum, model, prop, relationship
 from twinledger.client.operations import register_model
 from twinledger.ledger.canonical import encode
@@ -25,7 +26,6 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
-from twinledger.twins import reading
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.models import ModelRecord, model_key
 from twinledger.twins.tallies import named_count
@@ -59,7 +59,7 @@ def chain() -> Chain:
 
 
 def stored(chain: Chain) -> str:
-    return str({each.path: each.value for each in reading.properties(chain.state, TwinId("pump"))})
+    return str({each.path: each.value for each in content.properties(chain.state, TwinId("pump"))})
 
 
 def detail(chain: Chain, operation: Operation, by: Sequence[Signer] = (UTILITY,)) -> str:

@@ -9,12 +9,13 @@ import pytest
 from tests.unit.execution.chain import START_US, Chain
 from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import create, delete, increment, put_rule, put_sign_off, set_, update
+from tests.unit.twins.content import properties
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.reading import load_twin, properties
+from twinledger.twins.reading import load_twin
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, PropertyChange
 
 PUMP = TwinId("pump")

@@ -8,6 +8,7 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, SECOND_US, START_US, Chain, MemoryState, signer
 from tests.unit.ledger.wire import admit, batch, create, put_rule, record, retire
+from tests.unit.twins import content
 from tests.unit.twins.models.build import enum, model, prop, telemetry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS
@@ -15,7 +16,6 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay
 from twinledger.ledger.values import to_wire
-from twinledger.twins import reading
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.records import Series
 from twinledger.twins.state_kinds import kind_of
@@ -39,7 +39,7 @@ def totals(chain: Chain, period: str) -> PeriodRecord:
 
 
 def series(chain: Chain) -> Series:
-    (only,) = reading.series(chain.state, TwinId("pump"))
+    (only,) = content.series(chain.state, TwinId("pump"))
     return only
 
 
