@@ -9,6 +9,7 @@ from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.history import next_head
 from twinledger.twins.records import Origin, TwinRecord
+from twinledger.twins.tree import leaf_salt
 
 
 def origin_of_write(context: Context, observed_at_us: int | None) -> Origin:
@@ -21,6 +22,14 @@ def origin_of_write(context: Context, observed_at_us: int | None) -> Origin:
         context.height,
         context.transaction_index,
     )
+
+
+def chained_salt(context: Context, key: bytes, previous: bytes | None) -> bytes:
+    """Returns the salt of a state tree's leaf that keeps some of its `previous` record.
+
+    Whoever sees only this transaction must not be able to test guesses about the rest.
+    """
+    return leaf_salt(context.salt, context.operation_index, key + (previous or b""))
 
 
 def store_update(

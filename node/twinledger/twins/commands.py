@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
+from twinledger.consortium.operations.kind import Context
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue, MapForm, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -20,6 +21,7 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateDraft, StateView, last_of_leaf, split_leaf
 from twinledger.ledger.untrusted import excerpt
+from twinledger.twins.change import chained_salt
 from twinledger.twins.records import Origin
 
 REQUESTS: Final = b"command/"
@@ -37,7 +39,7 @@ COMMAND_FORM: Final = MapForm(
     sender=str,
     value=object,
 )
-_LIST_FORM: Final = MapForm(requests=str)
+_LIST_FORM: Final = MapForm(requests=str, salt=bytes)
 _NUMBERED: Final = re.compile(r"(.*)/#([1-9][0-9]{0,18})")
 
 
@@ -168,13 +170,16 @@ def load_list(state: StateView, twin_id: TwinId) -> list[Listed]:
     return [] if raw is None else decode_list(raw)
 
 
-def store_list(state: StateDraft, twin_id: TwinId, listed: Iterable[Listed]) -> None:
+def store_list(
+    state: StateDraft, twin_id: TwinId, listed: Iterable[Listed], context: Context
+) -> None:
     """Stores a twin's list of requests, which is not empty."""
     lines = [
         f"{number} {closes_at_us} {answered:d} {sender} {name}"
         for number, closes_at_us, answered, sender, name in listed
     ]
-    state.put(REQUEST_LISTS + twin_id.encode(), _LIST_FORM.encode("\n".join(lines)))
+    key = REQUEST_LISTS + twin_id.encode()
+    state.put(key, _LIST_FORM.encode("\n".join(lines), chained_salt(context, key, state.get(key))))
 
 
 def drop_commands(state: StateDraft, twin_id: TwinId) -> None:

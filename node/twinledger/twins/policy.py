@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from twinledger.consortium.operations.kind import Context
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
@@ -19,11 +20,13 @@ from twinledger.twins.access_rules import (
     Subject,
     upwards,
 )
+from twinledger.twins.change import chained_salt
+from twinledger.twins.tree import SALT_SIZE
 
 RULE_BYTES: Final = 192
 """The bytes that a policy's leaf may have per allowed rule. Each change rewrites the leaf."""
 
-_POLICY = MapForm(rules=str, sign_offs=str)
+_POLICY = MapForm(rules=str, salt=bytes, sign_offs=str)
 _REVOKE, _GRANT = f" {Effect.REVOKE.name}", f" {Effect.GRANT.name}"
 _NEVER = "never"
 
@@ -46,18 +49,19 @@ class Policy:
         """The number of its rules plus the parties of its sign-offs."""
         return len(self._rules) + sum(len(sign_off.parties) for sign_off in self.sign_offs)
 
-    def encode(self) -> bytes:
-        """Returns the canonical leaf."""
-        return _POLICY.encode(_lines(self._rules), _lines(self._sign_offs))
+    def encode(self, salt: bytes = bytes(SALT_SIZE)) -> bytes:
+        """Returns the canonical leaf. Its size does not depend on the salt."""
+        return _POLICY.encode(_lines(self._rules), salt, _lines(self._sign_offs))
 
     @classmethod
     def decode(cls, raw: bytes) -> Policy:
         """Reads the canonical leaf, or raises DATA_DAMAGED."""
+        rules, _, sign_offs = split_leaf(_POLICY, raw)
         try:
             return cls(
                 *[
                     dict([line.split("=") for line in text.split("\n") if line])
-                    for text in split_leaf(_POLICY, raw)
+                    for text in (rules, sign_offs)
                 ]
             )
         except ValueError:
@@ -170,12 +174,13 @@ def load_policy(state: StateView, twin_id: TwinId) -> Policy:
     return NO_POLICY if raw is None else Policy.decode(raw)
 
 
-def store_policy(state: StateDraft, twin_id: TwinId, policy: Policy) -> None:
+def store_policy(state: StateDraft, twin_id: TwinId, policy: Policy, context: Context) -> None:
     """Stores a policy. An empty one has no leaf."""
+    key = policy_key(twin_id)
     if policy == NO_POLICY:
-        state.delete(policy_key(twin_id))
+        state.delete(key)
     else:
-        state.put(policy_key(twin_id), policy.encode())
+        state.put(key, policy.encode(chained_salt(context, key, state.get(key))))
 
 
 def _lines(items: dict[str, str]) -> str:

@@ -1397,6 +1397,11 @@ class Transaction:
         }
         return {"origin": origin, "salt": domain("twin-salt", salt)[:16]}
 
+    def chained_salt(self, key: str) -> bytes:
+        """The salt of the next record at a key of the state tree."""
+        content = self.body.salt + struct.pack(">I", self.operation) + key.encode()
+        return domain("twin-salt", content + self.state.get(key, b""))[:16]
+
     def create_twin(self, m: Any) -> Event:
         owner = self.authors[0].member
         need(f"twin/{m.twin_id}" not in self.state and self.speaks(owner, 1, 2))
@@ -1548,7 +1553,8 @@ class Transaction:
         for key, row in self.requests(m.twin_id).items():
             name, digits = key.split("/", 2)[2].split("/#")
             lines.append(f"{digits} {row['closes']:d} {row['answered']:d} {row['sender']} {name}")
-        self.put(f"command-list/{m.twin_id}", {"requests": "\n".join(lines)})
+        key = f"command-list/{m.twin_id}"
+        self.put(key, {"requests": "\n".join(lines), "salt": self.chained_salt(key)})
 
     def suited(self, model: str, name: str, end: int, value: Any) -> Any:
         """What is stored for a value that suits a command's request (1) or response (2)."""
@@ -1604,6 +1610,7 @@ class Transaction:
                 series = {"count": 0, "earliest_us": 2**63, "latest_us": 0, "value": None}
             follows_double = type(series["value"]) is float
             values = [*batch.doubles, *batch.ints, *map(value_of, batch.values)]
+            salts: dict[str, bytes] = {}
             for time, signed in zip(batch.times_us, values, strict=True):
                 stored = as_double_if_equal(signed) if follows_double else signed
                 if table := table_of(self.state, record["model"]):
@@ -1617,15 +1624,14 @@ class Transaction:
                 for form in ("%Y-%m", "%Y-%m-%d", "%Y-%m-%dT%H"):
                     period = strftime(form, gmtime(time // 1_000_000))
                     sample = struct.pack(">q", time) + encode(as_double_if_equal(signed))
-                    self.add_sample(
-                        m, f"{batch.series}/{period}", stored, sample if "T" in form else b""
-                    )
+                    totals = f"totals/{m.twin_id}/{batch.series}/{period}"
+                    salt = salts.setdefault(totals, self.chained_salt(totals))
+                    self.add_sample(m, totals, salt, stored, sample if "T" in form else b"")
             self.put(key, series | self.origin(m, name))
         return self.update(m.twin_id, record, "SAMPLES_RECORDED")
 
-    def add_sample(self, m: Any, name: str, stored: Any, sample: bytes) -> None:
+    def add_sample(self, m: Any, key: str, salt: bytes, stored: Any, sample: bytes) -> None:
         """Adds to the totals of one period; to its digest too if `sample` has any bytes."""
-        key = f"totals/{m.twin_id}/{name}"
         version = get(self.state, f"twin/{m.twin_id}")["version"] + 1
         empty = [b"", 0, 0, None, None, 0.0, version, version, bytes(32)]
         _, samples, numbers, least, most, total, first, _, digest = get(self.state, key) or empty
@@ -1634,7 +1640,6 @@ class Transaction:
             most = stored if not numbers or stored > most else most
             numbers, total = numbers + 1, total + float(stored)
         digest = domain("sample", digest + sample) if sample else b""
-        salt = self.origin(m, key)["salt"]
         self.put(key, [salt, samples + 1, numbers, least, most, total, first, version, digest])
 
     # "Policy"
@@ -1703,9 +1708,10 @@ class Transaction:
             words = [str(sum(1 << number - 1 for number in line.permissions)), expiry]
             policy[part][key] = [*words, str(line.required), *line.parties] if part else words
         size = len(rules) + sum(len(words) - 3 for words in sign_offs.values())
+        salt = self.chained_salt(f"policy/{m.twin_id}")
         self.state.pop(f"policy/{m.twin_id}", None)
         if size:
-            leaf = {"rules": policy_text(rules), "sign_offs": policy_text(sign_offs)}
+            leaf = {"rules": policy_text(rules), "salt": salt, "sign_offs": policy_text(sign_offs)}
             self.put(f"policy/{m.twin_id}", leaf)
             most = self.limits["max_policy_rules"]
             need(line is m or (size <= most and len(encode(leaf)) <= 192 * most))

@@ -199,7 +199,8 @@ def unrelated_model(chain: Chain) -> bytes:
 
 def whole_map(chain: Chain) -> bytes:
     guard = put_sign_off("pump", 1, ["member:maker"], Permission.WRITE, path="reported/x/y")
-    return chain.sign(guard, update("pump", set_("x", {"y": 1})))
+    assert chain.submit(guard).committed
+    return chain.sign(update("pump", set_("x", {"y": 1})))
 
 
 def without_model(chain: Chain) -> bytes:

@@ -148,7 +148,8 @@ def test_the_leaf_of_a_policy():
         f" everyone REVOKE=5 {case['expires_at_us']}\n"
         "reported/level member:maker:device GRANT=2 never"
     )
-    leaf = {"rules": rules, "sign_offs": "=8 never 1 member:maker"}
+    salt = decode(bytes.fromhex(case["leaf"]))["salt"]
+    leaf = {"rules": rules, "salt": salt, "sign_offs": "=8 never 1 member:maker"}
     assert encode(leaf).hex() == case["leaf"]
 
 

@@ -101,7 +101,7 @@ def send(state: StateDraft, operation: SendCommand, context: Context) -> Event:
         state.delete(command_key(twin.twin_id, closed.name, closed.number))
     number, sender = twin.version + 1, context.authors[0].identity
     listed.append(Listed(number, operation.deadline_us, False, sender, operation.name))
-    store_list(state, twin.twin_id, listed)
+    store_list(state, twin.twin_id, listed, context)
     fields = {
         "answered": False,
         "deadline_us": operation.deadline_us,
@@ -192,7 +192,7 @@ def answer(state: StateDraft, operation: AnswerCommand, context: Context) -> Eve
         result = _conform(state, guard, fields["model"], operation.name, "response", result)
 
     listed[request.number] = request._replace(closes_at_us=context.time_us, answered=True)
-    store_list(state, twin.twin_id, listed.values())
+    store_list(state, twin.twin_id, listed.values(), context)
     fields |= {"answered": True, "error": operation.error, "result": result}
     _store(state, operation, request.number, fields, value, context)
     return store_update(state, twin, context, EventKind.COMMAND_ANSWERED)

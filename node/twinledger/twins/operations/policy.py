@@ -261,7 +261,7 @@ def _bounded(twin_id: TwinId, policy: Policy, limits: Limits) -> Policy:
 
 
 def _store(state: StateDraft, twin: TwinRecord, policy: Policy, context: Context) -> Event:
-    store_policy(state, twin.twin_id, policy)
+    store_policy(state, twin.twin_id, policy, context)
     return store_update(state, twin, context, EventKind.POLICY_CHANGED)
 
 

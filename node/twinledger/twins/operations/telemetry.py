@@ -24,7 +24,7 @@ from twinledger.ledger.state import StateDraft
 from twinledger.ledger.values import from_wire
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.change import origin_of_write, store_update
+from twinledger.twins.change import chained_salt, origin_of_write, store_update
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
@@ -219,7 +219,7 @@ def _add_to_totals(
         if period.is_hour:  # over the values as signed, which is how a history shows them
             digest = chain_samples(digest or ZERO_HASH, batch.times_us, batch.values)
         totals = totals._replace(
-            salt=leaf_salt(context.salt, context.operation_index, key),
+            salt=chained_salt(context, key, raw),
             samples=totals.samples + len(values),
             last_version=version,
             digest=digest,

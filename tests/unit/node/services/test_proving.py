@@ -12,7 +12,7 @@ import pytest
 
 from tests.unit.execution.chain import MAKER, START_US, UTILITY, Chain, signer
 from tests.unit.ledger.refusals import refused
-from tests.unit.ledger.wire import admit, create, put_rule, relate, set_, update
+from tests.unit.ledger.wire import admit, batch, create, put_rule, record, relate, set_, update
 from tests.unit.proofs.world import Book, witness_key
 from tests.unit.storage.chain.test_twin_proofs import StoredState
 from tests.unit.storage.writing import chain as entries
@@ -419,3 +419,24 @@ def test_a_node_far_beyond_the_newest_certified_head_answers_wait_and_not_pruned
     with refused(Code.PRUNED):
         behind.ask(UTILITY, ask.twin("pump-7", at=1))
     behind.stored.close()
+
+
+@pytest.mark.parametrize(
+    ("key", "operation"),
+    [
+        ("policy/pump", put_rule("pump", "everyone", Permission.READ)),
+        ("command-list/pump", operations.send_command("pump", "drain", deadline=START_US + 1)),
+        ("totals/pump/flow/1970-01", record("pump", batch("flow", [0], [1]))),
+    ],
+)
+def test_a_neighbours_hash_confirms_no_guess_even_to_one_who_knows_the_last_transaction(
+    key: str, operation: Any
+):
+    """The guess is right: another ledger had the same operations, and the same last transaction."""
+    chain = Chain()
+    real, guessed = Chain(), Chain()
+    last = chain.sign(operation)
+    for each in (real, guessed):
+        assert each.append(chain.sign(create("pump"), operation))[0].committed
+        assert each.append(last)[0].committed
+    assert real.state.get(key.encode()) != guessed.state.get(key.encode())
