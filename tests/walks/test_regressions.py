@@ -200,8 +200,8 @@ def test_a_command_that_cannot_write_says_that_nobody_leads(world) -> None:
 def test_lists_and_traces_show_what_is_certified_while_certification_waits(
     monkeypatch: pytest.MonkeyPatch, page_size: int
 ) -> None:
-    monkeypatch.setattr(twins, "_PAGE_SIZE", page_size)
-    monkeypatch.setattr(identities, "_PAGE_SIZE", page_size)
+    monkeypatch.setattr(twins, "PAGE_SIZE", page_size)
+    monkeypatch.setattr(identities, "PAGE_SIZE", page_size)
     with simulated(5) as world:
         world.check()
         caller = ("--profile", world.profile("utility"))

@@ -11,13 +11,12 @@ from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.sender import Sender
+from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.roles import Role
 from twinledger.v1 import consortium_service_pb2
-
-_PAGE_SIZE = 500
 
 
 @checked_methods
@@ -95,7 +94,7 @@ class Identities:
         """
         request = consortium_service_pb2.ListIdentitiesRequest(
             member=member,
-            page_size=_PAGE_SIZE,
+            page_size=PAGE_SIZE,
             after_identity=after,
         )
         return self._reads.identities(request)

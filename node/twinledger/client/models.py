@@ -17,6 +17,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import Problem
@@ -33,7 +34,6 @@ from twinledger.v1.model_pb2 import Model
 Document: TypeAlias = str | os.PathLike[str] | Mapping[str, Any] | Sequence[Mapping[str, Any]]
 """The path of a DTDL file or of a folder of them, or a document as `json.load` returns it."""
 
-_PAGE_SIZE: Final = 500
 _NAMED_MAX: Final = 5
 
 
@@ -134,7 +134,7 @@ class Models:
         Each model is proven, but the completeness of the list is not.
         """
         request = consortium_service_pb2.ListModelsRequest(
-            prefix=names.model(prefix), page_size=_PAGE_SIZE
+            prefix=names.model(prefix), page_size=PAGE_SIZE
         )
         return self._reads.model_list(request)
 

@@ -22,7 +22,7 @@ from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender, receipt_of
-from twinledger.client.wire import Value, microseconds, stated_microseconds
+from twinledger.client.wire import PAGE_SIZE, Value, microseconds, stated_microseconds
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import twin_id_prefix
@@ -31,9 +31,6 @@ from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals, check_range
 from twinledger.twins.totals import CALENDAR_END_US, HOUR_US
 from twinledger.v1 import twin_service_pb2
-
-_PAGE_SIZE = 500
-
 
 _DIRECTIONS = {
     Direction.DOWNSTREAM: twin_service_pb2.DIRECTION_DOWNSTREAM,
@@ -404,7 +401,7 @@ class Twins:
         request = twin_service_pb2.GetHistoryRequest(
             twin_id=twin_id,
             after_version=after_version,
-            page_size=_PAGE_SIZE,
+            page_size=PAGE_SIZE,
         )
         return self._reads.history(request)
 
@@ -451,7 +448,7 @@ class Twins:
 
         Pages of 500 hours are fetched as needed, each at its own height and with one proof.
         """
-        from_us, to_us, page_us = microseconds(start), microseconds(end), _PAGE_SIZE * HOUR_US
+        from_us, to_us, page_us = microseconds(start), microseconds(end), PAGE_SIZE * HOUR_US
         check_range(from_us, to_us)
         for time_us in range(from_us, to_us, page_us):
             request = _totals_request(twin_id, series, time_us, min(time_us + page_us, to_us))
@@ -500,6 +497,6 @@ def _list_request(
         owner=owner,
         model=model,
         only_active=only_active,
-        page_size=_PAGE_SIZE,
+        page_size=PAGE_SIZE,
         after_id=after,
     )

@@ -28,6 +28,9 @@ Value: TypeAlias = Annotated["_Plain | Sequence[Value] | Mapping[str, Value]", U
 """A value as writes accept it; `to_message` checks it."""
 _Plain: TypeAlias = bool | int | float | str | bytes | Timestamp | datetime | None
 
+PAGE_SIZE: Final = 500
+"""The items that the SDK asks for in one page of any list."""
+
 SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
 """The years from 2001 to 2286 in those units; as microseconds, the first months of 1970."""
 
@@ -35,7 +38,7 @@ _READING: Final = Limits(max_value_depth=MAX_DEPTH)
 """A reader accepts any depth that a consortium's limit could have allowed."""
 
 
-def microseconds(time: datetime | int) -> int:
+def microseconds(time: datetime | Timestamp | int) -> int:
     """Returns a point in time as microseconds since 1970.
 
     Raises:
@@ -43,6 +46,8 @@ def microseconds(time: datetime | int) -> int:
     """
     if isinstance(time, int):
         return time
+    if isinstance(time, Timestamp):
+        return time.us
     if time.tzinfo is None:
         raise LedgerError(Code.BAD_VALUE, f"{time.isoformat()} has no time zone")
     return (time - EPOCH) // timedelta(microseconds=1)

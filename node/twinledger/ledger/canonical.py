@@ -44,6 +44,10 @@ class Timestamp:
         """Returns it in UTC; raises OverflowError outside the years 1 to 9999."""
         return EPOCH + timedelta(microseconds=self.us)
 
+    def isoformat(self) -> str:
+        """Returns it exactly, like ``2026-12-24T18:00:00Z``; raises as `to_datetime` does."""
+        return self.to_datetime().isoformat().replace("+00:00", "Z")
+
 
 # One line, with the recursion in aliases of its own: pyright cannot resolve it otherwise.
 CanonicalValue: TypeAlias = "bool | int | float | str | bytes | Timestamp | _List | _Map | None"

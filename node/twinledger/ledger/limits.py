@@ -75,6 +75,9 @@ RANGES: dict[str, tuple[int, int]] = {
 PATH_DEPTH_MAX: Final = RANGES["max_path_depth"][1]
 """The depth allowed in deletions: lowering the limit must not make a deeper path undeletable."""
 
+WIDEST_LIMITS: Final = Limits(**{name: greatest for name, (_, greatest) in RANGES.items()})
+"""For readers: what the ledger holds met the limits of its day, whatever they were."""
+
 
 def limits_fault(limits: Limits) -> str:
     """Returns why limits that are each in range are inconsistent; empty if they are consistent."""

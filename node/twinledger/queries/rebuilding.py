@@ -15,7 +15,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.kind import Context
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import RANGES, Limits
+from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay
@@ -31,16 +31,14 @@ from twinledger.twins.totals import TOTALS
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1.operation_pb2 import Operation
 
-_WIDEST_LIMITS: Final = Limits(**{name: greatest for name, (_, greatest) in RANGES.items()})
-"""An update met the limits of its day, whatever they were."""
-_LENIENT: Final = Consortium("", (), _WIDEST_LIMITS)
+_LENIENT: Final = Consortium("", (), WIDEST_LIMITS)
 _OF_ONE_TWIN: Final = (Readers.TWIN_READERS, Readers.TWIN_ADMINISTRATORS, Readers.PATH_READERS)
 _OWN_FIELDS: Final = ("model", "owner", "retired", "successor_id")
 """The fields of a twin's record that an update may change."""
 
 
 class Update(NamedTuple):
-    """A committed operation on the twin, the version that it made, and where it stands."""
+    """A committed operation on the twin, the version that it made, and its origin."""
 
     version: int
     operation: Operation
@@ -84,7 +82,7 @@ class ByBlockTime:
             ModelNeededError: add the model and repeat the call.
             LedgerError: the operation's own error, if it does not follow from the earlier ones.
         """
-        self.apply(read_operation(update.operation, _WIDEST_LIMITS), update)
+        self.apply(read_operation(update.operation, WIDEST_LIMITS), update)
 
     def apply(self, operation: ParsedOperation, update: Update) -> dict[bytes, bytes | None]:
         """Does as `add` with a parsed operation, and returns the leaves' records that changed."""
@@ -142,7 +140,7 @@ class ByDeviceTime:
 
     def add(self, update: Update) -> None:
         """Applies the twin's next update, as `ByBlockTime.add` does."""
-        kind, value = operation = read_operation(update.operation, _WIDEST_LIMITS)
+        kind, value = operation = read_operation(update.operation, WIDEST_LIMITS)
         if isinstance(kind, TwinOperationKind) and kind.until is not None:
             earlier = ParsedOperation(kind, kind.until(value, self._time_us))
             _merge(self._records, self._ledger.apply(earlier, update))
@@ -158,13 +156,13 @@ class ByDeviceTime:
         self._exists = True
         for key, raw in changes.items():
             # A migration converts a value without observing it anew: the origin stays.
-            if self._claims(key, time_us if raw is None else leaf_origin(raw).effective_time_us):
+            if self._wins(key, time_us if raw is None else leaf_origin(raw).effective_time_us):
                 _merge(self._records, {key: raw})
                 if raw is None and key.startswith(COMMAND.prefix):  # its number never recurs
                     del self._written_us[key]
         for name in _OWN_FIELDS:
             content = getattr(after, name)
-            if content != getattr(before or after, name) and self._claims(name, time_us):
+            if content != getattr(before or after, name) and self._wins(name, time_us):
                 self._fields[name] = content
 
     def twin(self) -> Rebuilt | None:
@@ -174,7 +172,7 @@ class ByDeviceTime:
         record = replace(load_twin(self._ledger, self._twin_id), **self._fields)
         return _rebuilt(record, self._records)
 
-    def _claims(self, part: bytes | str, time_us: int) -> bool:
+    def _wins(self, part: bytes | str, time_us: int) -> bool:
         """Returns whether a write is the latest of its part that counts, and if so notes it."""
         counts = self._written_us.get(part, time_us) <= time_us <= self._time_us
         if counts:

@@ -96,7 +96,7 @@ def check_range(from_us: int, to_us: int) -> None:
             raise LedgerError(Code.BAD_REQUEST, "totals exist for the years from 1970 to 9999")
         if time_us % HOUR_US:
             before, after = hour_text(time_us), hour_text(time_us + HOUR_US)
-            given = Timestamp(time_us).to_datetime().isoformat().replace("+00:00", "Z")
+            given = Timestamp(time_us).isoformat()
             detail = f"totals are kept for whole hours of UTC, and {given} is not the start of one"
             raise LedgerError(Code.BAD_REQUEST, f"{detail}: use {before} or {after}")
     if to_us <= from_us:

@@ -12,6 +12,7 @@ from twinledger.cli.shell.output import print_json
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
 from twinledger.files.user_files import read_json_files
+from twinledger.proofs.wording.phrases import plural
 
 files_argument = click.argument(
     "paths",
@@ -44,7 +45,7 @@ def check(paths: tuple[Path, ...], as_json: bool) -> None:
     if as_json:
         print_json({"models": ids, "problems": []})
     else:
-        click.echo("\n".join([*ids, f"{_counted(len(ids), 'model')}, no problems."]))
+        click.echo("\n".join([*ids, f"{plural(len(ids), 'model', 'models')}, no problems."]))
 
 
 def exit_with_problems(problems: Sequence[Problem], as_json: bool) -> NoReturn:
@@ -53,9 +54,6 @@ def exit_with_problems(problems: Sequence[Problem], as_json: bool) -> NoReturn:
         print_json({"models": [], "problems": list(problems)})
     else:
         more = "; there may be more" if len(problems) == PROBLEMS_MAX else ""
-        click.echo("\n".join([*map(str, problems), f"{_counted(len(problems), 'problem')}{more}."]))
+        count = plural(len(problems), "problem", "problems")
+        click.echo("\n".join([*map(str, problems), f"{count}{more}."]))
     click.get_current_context().exit(1)
-
-
-def _counted(count: int, noun: str) -> str:
-    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"

@@ -11,7 +11,6 @@ import re
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from datetime import timedelta
 from pathlib import Path
 from typing import Final
 
@@ -20,7 +19,7 @@ from twinledger.client.samples import Samples, sample_of
 from twinledger.client.wire import PropertyValue
 from twinledger.files.user_files import read_file
 from twinledger.ledger import json_form
-from twinledger.ledger.canonical import EPOCH
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import shortened
 
@@ -138,12 +137,7 @@ def sample_lines(samples: Samples) -> Iterator[str]:
     has_numbers = any(map(_is_number, samples.values))
     yield "time,value"
     for time_us, value in samples:
-        yield f"{exact_time_text(time_us)},{_value_text(value, has_numbers)}"
-
-
-def exact_time_text(time_us: int) -> str:
-    """Returns the time of a sample in UTC, to the microsecond."""
-    return (EPOCH + timedelta(microseconds=time_us)).isoformat().replace("+00:00", "Z")
+        yield f"{Timestamp(time_us).isoformat()},{_value_text(value, has_numbers)}"
 
 
 def _value_text(value: PropertyValue, among_numbers: bool) -> str:

@@ -71,4 +71,4 @@ def _forms(text: str) -> Iterator[str]:
         with suppress(ValueError, OverflowError):  # it is no time
             time_us, zoneless = parse_time(value)
             if not zoneless:
-                yield Timestamp(time_us).to_datetime().isoformat().replace("+00:00", "Z")
+                yield Timestamp(time_us).isoformat()

@@ -17,7 +17,6 @@ from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_json, print_warnings, spinner
 from twinledger.cli.shell.sample_files import (
     SampleFile,
-    exact_time_text,
     read_samples,
     sample_lines,
     sample_value,
@@ -27,6 +26,7 @@ from twinledger.client import (
     PropertyValue,
     RecordingError,
     Samples,
+    Timestamp,
     TransactionReceipt,
     operations,
 )
@@ -170,7 +170,7 @@ def _print_recorded(
         print_json({**counts, "assumed_utc": zoneless, "receipts": list(receipts)})
         return
     if samples:
-        first, last = (exact_time_text(end(samples.times_us)) for end in (min, max))
+        first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
         dates = first if first == last else f"{first} to {last}"
         blocks = dict.fromkeys(str(each.height) for each in (receipts[0], receipts[-1]))
         click.echo(f"Recorded {plural(len(samples), 'sample', 'samples')} of {subject}, {dates},")

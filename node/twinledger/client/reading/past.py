@@ -14,7 +14,7 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinUpdate
-from twinledger.client.wire import microseconds
+from twinledger.client.wire import PAGE_SIZE, microseconds
 from twinledger.ledger import names
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -24,8 +24,6 @@ from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 Moment: TypeAlias = int | datetime | Timestamp
 """A height, or a time: a datetime with a time zone, or a Timestamp."""
-
-_PAGE_SIZE = 500
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +45,7 @@ class Past:
             if at > newest.height:
                 raise LedgerError(Code.OUTSIDE_LEDGER, f"height {at} is in the future; {reach}")
             return at
-        time_us = _microseconds(at)
+        time_us = microseconds(at)
         if time_us < newest.time_us:
             return await self.reads.height_at(time_us, newest.height, timeout_seconds)
         if time_us > max(self.session.time.now_us, newest.time_us):
@@ -88,7 +86,7 @@ class Past:
         """
         if isinstance(at, int):
             raise LedgerError(Code.BAD_REQUEST, f"{at} is a height; a device's time must be a time")
-        time_us = self.session.time.now_us if at is None else _microseconds(at)
+        time_us = self.session.time.now_us if at is None else microseconds(at)
         rebuild = _Rebuild(self.reads, ByDeviceTime(names.twin_id(twin_id), time_us))
         async with aclosing(self._history(twin_id)) as updates:
             async for update in updates:
@@ -120,7 +118,7 @@ class Past:
         A node that is trusted withholds only what concerns hidden parts. Otherwise nothing is
         proven of a withheld update, not even that it lies after the height in question.
         """
-        request, version = GetHistoryRequest(twin_id=twin_id, page_size=_PAGE_SIZE), 1
+        request, version = GetHistoryRequest(twin_id=twin_id, page_size=PAGE_SIZE), 1
         try:
             async with aclosing(self.reads.history(request)) as updates:
                 async for update in updates:
@@ -176,7 +174,3 @@ class _Rebuild:
         if self.partial:  # the fold has not seen every update
             record = replace(record, version=self.newest.version, history_head=b"")
         return twin_with_leaves(record, rebuilt.leaves, height, partial=self.partial)
-
-
-def _microseconds(time: datetime | Timestamp) -> int:
-    return time.us if isinstance(time, Timestamp) else microseconds(time)

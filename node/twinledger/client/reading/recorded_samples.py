@@ -6,21 +6,18 @@ the history is read without proofs, which would disclose whole transactions, and
 
 from collections.abc import AsyncIterator, Iterable, Mapping
 from itertools import compress
-from typing import Final
 
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
-from twinledger.client.wire import PropertyValue, from_message
+from twinledger.client.wire import PAGE_SIZE, PropertyValue, from_message
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.totals import HOUR_US, chain_samples, hour_text
 from twinledger.v1 import telemetry_pb2
 from twinledger.v1 import twin_service_pb2 as pb
-
-_PAGE_SIZE: Final = 500
 
 
 class _MismatchError(LedgerError):
@@ -37,7 +34,7 @@ async def read_samples(
     # No sample is ahead of the ledger by as much as an hour.
     end_us = min(to_us, session.time.now_us + HOUR_US)
     numbers = range(max(from_us, 0) // HOUR_US, -(-end_us // HOUR_US))
-    if len(numbers) > _PAGE_SIZE:  # proving that decades are empty costs more than one read
+    if len(numbers) > PAGE_SIZE:  # proving that decades are empty costs more than one read
         for each in (await reads.twin(twin_id, None)).series:
             if each.name == series:
                 first, last = each.earliest_us // HOUR_US, each.latest_us // HOUR_US
@@ -62,7 +59,7 @@ async def _filled_hours(
         series=series,
         from_us=numbers.start * HOUR_US,
         to_us=numbers.stop * HOUR_US,
-        hourly=len(numbers) <= _PAGE_SIZE,
+        hourly=len(numbers) <= PAGE_SIZE,
     )
     filled = {each.from_us: each for each in await reads.totals(request, None) if each.count}
     if request.hourly or not filled:
@@ -133,7 +130,7 @@ class _Reading:
             return [*page]
 
         while request.after_version < versions[-1]:
-            request.page_size = min(_PAGE_SIZE, versions[-1] - request.after_version)
+            request.page_size = min(PAGE_SIZE, versions[-1] - request.after_version)
             try:
                 page = await self._session.read(attempt)
             except LedgerError as error:

@@ -1,15 +1,11 @@
 """A twin's policy and the explanation of an access decision, as reads return them."""
 
 from dataclasses import dataclass
-from typing import Final
 
-from twinledger.ledger.limits import RANGES, Limits
+from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.twins.access import Ground
 from twinledger.twins.access_rules import Permission, Rule, SignOff, read_rule, read_sign_off
 from twinledger.v1 import access_pb2, twin_service_pb2
-
-_WIDEST_LIMITS: Final = Limits(**{name: highest for name, (_, highest) in RANGES.items()})
-"""A reader accepts every rule that any consortium's limits could have admitted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,8 +31,8 @@ class TwinPolicy:
         """Converts the protobuf message."""
         return cls(
             message.owner,
-            tuple(read_rule(each, _WIDEST_LIMITS) for each in message.rules),
-            tuple(read_sign_off(each, _WIDEST_LIMITS) for each in message.sign_offs),
+            tuple(read_rule(each, WIDEST_LIMITS) for each in message.rules),
+            tuple(read_sign_off(each, WIDEST_LIMITS) for each in message.sign_offs),
             message.partial,
             message.height,
         )
@@ -69,8 +65,8 @@ class AccessDecision:
             Permission[permission],
             message.allowed,
             Ground[ground],
-            read_rule(message.rule, _WIDEST_LIMITS) if message.HasField("rule") else None,
-            tuple(read_sign_off(each, _WIDEST_LIMITS) for each in message.sign_offs),
+            read_rule(message.rule, WIDEST_LIMITS) if message.HasField("rule") else None,
+            tuple(read_sign_off(each, WIDEST_LIMITS) for each in message.sign_offs),
         )
 
 

@@ -33,7 +33,7 @@ from twinledger.twins.commands import (
     store_list,
 )
 from twinledger.twins.models import ValueType, load_model
-from twinledger.twins.operations.guard import Guard, has_keeper
+from twinledger.twins.operations.guard import Guard, has_keeper, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin
 from twinledger.twins.records import TwinRecord
@@ -264,7 +264,7 @@ def _store(
 
 def _work(name: str, value: CanonicalValue, authors: int) -> int:
     """Returns the cost of checking a value, and of finding the rules at each level of a path."""
-    return len(encode(value)) + 10 * (name.count("/") + 3) * authors
+    return len(encode(value)) + 2 * rules_work(name, authors)
 
 
 def _disclose(message: _Message, viewer: Viewer) -> _Message | None:

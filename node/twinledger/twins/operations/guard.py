@@ -8,7 +8,7 @@ from the twin's records needs `Guard.shows` or `Guard.shows_twin` first.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.operations.kind import Context
@@ -19,6 +19,8 @@ from twinledger.twins.access import KEEPERS, Access, signed_enough
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission, SignOff
 from twinledger.twins.policy import NO_POLICY, load_policy
 from twinledger.twins.records import TwinRecord
+
+_LEVEL_WORK: Final = 5
 
 
 class Guard(NamedTuple):
@@ -104,6 +106,12 @@ class Guard(NamedTuple):
         first, *others = (author.identity for author in self.authors)
         who = f"{first} and the other authors have" if others else f"{first} has"
         return f"{who} no {(permission.name or '').lower()} permission for {self.part(path)}"
+
+
+def rules_work(path: str, authors: int) -> int:
+    """Returns the cost of finding each author's rules for a property, series or command."""
+    levels = path.count("/") + 3  # with the top and the whole twin
+    return _LEVEL_WORK * levels * authors
 
 
 def has_keeper(context: Context, member: MemberName) -> bool:

@@ -22,7 +22,7 @@ from twinledger.twins.access_rules import WHOLE_TWIN, Permission
 from twinledger.twins.change import origin_of_write, store_update
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.operations.guard import Guard, require_keeper
+from twinledger.twins.operations.guard import Guard, require_keeper, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
@@ -44,8 +44,6 @@ _CHANGE_WORK: Final = 10
 """The cost of one change of a property."""
 _MODEL_WORK: Final = 100
 """The cost of reading a largest model that is in no cache."""
-_LEVEL_WORK: Final = 5
-"""The cost, for each author, of each path whose rules apply to a change (``upwards``)."""
 _SECTIONS: dict[int, Section] = {
     operation_pb2.SECTION_UNSPECIFIED: Section.REPORTED,
     operation_pb2.SECTION_REPORTED: Section.REPORTED,
@@ -358,8 +356,7 @@ def changes_work(operation: Changing, authors: int) -> int:
     """Returns the cost of an operation's changes."""
     work = 0
     for change in operation.changes:
-        levels = change.path.count("/") + 3  # with the section and the whole twin
-        work += _CHANGE_WORK + _LEVEL_WORK * levels * authors
+        work += _CHANGE_WORK + rules_work(change.path, authors)
     return work
 
 

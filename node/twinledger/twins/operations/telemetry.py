@@ -26,7 +26,7 @@ from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.change import chained_salt, origin_of_write, store_update
 from twinledger.twins.models import CompiledModel, model_of
-from twinledger.twins.operations.guard import Guard
+from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin
 from twinledger.twins.records import SeriesSpan, TwinRecord
@@ -52,8 +52,6 @@ SAMPLE_BYTES_MAX: Final = 1_024
 
 _BATCH_WORK: Final = 500
 """The cost of a batch's four leaves, with their trees."""
-_LEVEL_WORK: Final = 5
-"""The cost, for each author, of each path whose rules apply to a batch."""
 _SAMPLE_WORK: Final[dict[type, int]] = {float: 2, int: 6}
 """The cost of a number. An int may have to be looked up in an enum of the largest model."""
 _VALUE_WORK: Final = 8
@@ -230,8 +228,7 @@ def _add_to_totals(
 def _record_work(operation: Record, authors: int) -> int:
     work = 0
     for batch in operation.batches:
-        levels = batch.series.count("/") + 3  # with the top and the whole twin
-        work += _BATCH_WORK + _LEVEL_WORK * levels * authors + batch.samples_work
+        work += _BATCH_WORK + rules_work(batch.series, authors) + batch.samples_work
     return work
 
 
