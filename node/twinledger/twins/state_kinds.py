@@ -3,8 +3,8 @@
 A row gives a kind's key prefix, the form of its records, who may read them, and the indexes and
 tallies derived from them. Execution, storage, snapshots, proofs, visibility and audits read this
 table and know no list of their own, so a new kind or index is one entry in `TABLE`. A key that
-belongs to no kind is an error for all of them. A twin's leaf also needs its words, in
-``proofs.wording.leaves``.
+belongs to no kind is an error for all of them. A twin's leaf also needs its words and its field in
+`Twin` (``docs/architecture/extending.md``).
 
 There are two sorts of kinds. A `StateLeafKind` is hashed into the state tree. A `TwinLeafKind` is
 hashed into the tree of one twin, under a key without the twin's id:
