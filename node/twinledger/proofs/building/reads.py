@@ -7,9 +7,10 @@ from itertools import groupby
 from typing import Final
 
 from twinledger.ledger.names import TwinId
-from twinledger.proofs.building.builder import Builder, disclosed
+from twinledger.proofs.building.builder import Builder, disclosed, too_large
 from twinledger.proofs.building.histories import BlockTrees
 from twinledger.proofs.building.sources import UpdateLocation
+from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.claims import (
     BlockClaim,
     BlockOutcomes,
@@ -46,12 +47,16 @@ def state_claim(builder: Builder, keys: Iterable[bytes], height: int | None = No
     """Returns the claim of state values after a block, by default the newest certified one.
 
     Raises:
-        LedgerError: HEIGHT_NOT_REACHED, PRUNED; BAD_REQUEST for a key of a twin's own tree.
+        LedgerError: HEIGHT_NOT_REACHED, PRUNED, PROOF_TOO_LARGE; BAD_REQUEST for a key of a twin's
+            own tree.
     """
     height = builder.certified(height)
-    values = []
+    values, size = [], 0
     for key in sorted(set(keys)):
         entry = builder.chain.state(key, height)
+        size += len(entry.value or b"")
+        if size > MAX_BYTES:  # at once: a thousand models would take most of a gigabyte
+            raise too_large()
         values.append(ValueProof(key, entry.value, entry.proof.encode()))
     return StateClaim(builder.block(height), tuple(values))
 
