@@ -353,3 +353,37 @@ def test_a_node_cannot_leave_a_period_out_of_totals(world: World, kept: slice):
     assert world.truths["TwinService.GetTotals"].sum == 4.0
     outcome = asyncio.run(lied_to(world, "TwinService.GetTotals", lie))
     assert outcome in ("PROOF_INVALID", "PROOF_STATE", "ANSWER_UNPROVEN")
+
+
+def test_a_node_cannot_make_a_property_seem_added_or_removed(world: World):
+    """It answers with the valid proof of a part, as if the rest were hidden from the caller."""
+
+    async def read() -> None:
+        async with world.connected(world.honest) as ledger:
+            truth = await ledger.twins.diff("pump-7", 3)
+            wanted = {"pump-7": ["reported/flow"]}
+            parts = [
+                (await ledger.prove(ask.parts(wanted, at=height))).proven.disclosed
+                for height in (3, None)
+            ]
+        for part in parts:
+
+            def lie(method: str, answer: Any, part: Any = part) -> Message:
+                claim: Any = (
+                    method.endswith("Prove") and answer.claim and decode_claim(answer.claim)
+                )
+                if claim and claim.kind == "twin" and claim.twin.block.header == part.block.header:
+                    answer.claim = encode_claim(part)
+                    lies.append(part)
+                return cast("Message", answer)
+
+            world.liar.lie = lie
+            async with world.connected(world.liar, world.honest) as ledger:
+                assert (await ledger.twins.diff("pump-7", 3)).differences == truth.differences
+            assert part in lies
+
+    lies: list[Any] = []
+    try:
+        asyncio.run(read())
+    finally:
+        world.liar.lie = honest

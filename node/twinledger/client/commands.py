@@ -74,7 +74,7 @@ async def open_requests(
     yielded: dict[int, int] = {}  # deadlines by number
     while True:
         # Read again after each request: while the caller worked, others may have been answered.
-        twin = await reads.twin_with_commands(twin_id)
+        twin = await reads.complete_twin(twin_id)
         _require_active(twin)
         now_us = session.time.now_us
         yielded = {number: until for number, until in yielded.items() if until > now_us}
@@ -96,7 +96,7 @@ async def outcome(
     """Waits until a request is answered, or until a block at its deadline has it unanswered."""
     while True:
         head = await reads.head(None)
-        twin = await reads.twin_with_commands(twin_id)
+        twin = await reads.complete_twin(twin_id)
         request = _request(twin, number)
         if request.answered:
             status = CommandStatus.ANSWERED if request.error is None else CommandStatus.FAILED

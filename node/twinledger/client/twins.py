@@ -346,6 +346,8 @@ class Twins:
         """
 
         async def state(at: Moment | None) -> Twin | None:
+            if at is None and not device_time:  # a part that is left out would count as removed
+                return await self._reads.complete_twin(twin_id, timeout_seconds)
             try:
                 return await self.get(
                     twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds

@@ -223,14 +223,19 @@ class LightClient:
         return values, height
 
     async def ask_several(
-        self, question: Question, is_whole: Callable[[Any], bool]
+        self,
+        question: Question,
+        is_whole: Callable[[Any], bool],
+        timeout_seconds: float | None,
+        *,
+        at_head: bool,
     ) -> list[VerifiedClaim]:
         """Requests a claim from which a node may omit parts, all under the current head.
 
         It asks until a claim is whole, or more members than may lie have answered, or, as for any
         refusal, no other node can be reached.
         """
-        ask_node = self._asking(self._required_trust, question, at_head=True)
+        ask_node = self._asking(self._required_trust, question, at_head)
         claims: list[VerifiedClaim] = []
 
         async def attempt(node: RemoteNode, seconds: float) -> None:
@@ -239,7 +244,7 @@ class LightClient:
                 raise LedgerError(Code.ACCESS_DENIED, "it proves only a part")
 
         try:
-            await self.session.ask(attempt)
+            await self.session.ask(attempt, timeout_seconds)
         except LedgerError as error:
             if error.code is not Code.ACCESS_DENIED or not claims:
                 raise

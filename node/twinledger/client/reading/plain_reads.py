@@ -87,9 +87,9 @@ class PlainReads:
 
         return await self._session.read(attempt)
 
-    async def twin_with_commands(self, twin_id: str) -> Twin:
-        """Returns a twin."""
-        return await self.twin(twin_id, None)
+    async def complete_twin(self, twin_id: str, timeout_seconds: float | None = None) -> Twin:
+        """Returns a twin: the node is trusted to leave out no readable part."""
+        return await self.twin(twin_id, timeout_seconds)
 
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest

@@ -99,7 +99,8 @@ class VerifiedReads:
         """Returns a twin after a certified block; TWIN_NOT_FOUND and PRUNED are not proven."""
         question = proofs.readable_twin(twin_id, at=height)
         answer = await self._light.ask(question, timeout_seconds, at_head=False)
-        return twin_of(answer.claim, height)
+        twin = twin_of(answer.claim, height)
+        return await self._from_several(twin_id, height, timeout_seconds) if twin.partial else twin
 
     async def height_at(self, time_us: int, later: int, timeout_seconds: float | None) -> int:
         """Returns the last block at or before a time, proven by its header and the next.
@@ -126,21 +127,30 @@ class VerifiedReads:
         """Returns the newest record at a key of the state tree."""
         return (await self._light.state([key], None))[0][key]
 
-    async def twin_with_commands(self, twin_id: str) -> Twin:
-        """Returns a twin with all requests that this identity may read.
+    async def complete_twin(self, twin_id: str, timeout_seconds: float | None = None) -> Twin:
+        """Returns a twin as `twin` does, but one node cannot leave out a readable part of it."""
+        twin = await self.twin(twin_id, timeout_seconds)
+        return await self._from_several(twin_id, None, timeout_seconds) if twin.partial else twin
 
-        The proof of a part of a twin does not show what else is readable. So if no node proves the
-        whole twin, the requests are collected from more members than may lie.
+    async def _from_several(self, twin_id: str, at: int | None, seconds: float | None) -> Twin:
+        """Returns the whole twin if a node proves it, or else the parts that any node proves.
+
+        The proof of a part of a twin does not show what else is readable. So the parts are
+        collected from more members than may lie.
         """
-        twin = await self.twin(twin_id, None)
-        if not twin.partial:
-            return twin
-        answers = await self._light.ask_several(
-            proofs.readable_twin(twin_id), lambda claim: isinstance(claim, TwinClaim)
+        *others, last = await self._light.ask_several(
+            proofs.readable_twin(twin_id, at=at),
+            lambda claim: isinstance(claim, TwinClaim),
+            seconds,
+            at_head=at is None,
         )
-        twins = [twin_of(each.claim, each.height) for each in answers]
-        requests = {request.number: request for each in twins for request in each.commands}
-        return replace(twins[-1], commands=tuple([requests[each] for each in sorted(requests)]))
+        claim = last.claim
+        if not isinstance(claim, TwinClaim):
+            parts = [each.claim.twins[0] for each in (*others, last)]
+            by_key = {each.leaf.key: each for part in parts for each in part.leaves}
+            leaves = tuple([by_key[key] for key in sorted(by_key)])
+            claim = replace(claim, twins=(replace(parts[0], leaves=leaves),))
+        return twin_of(claim, last.height if at is None else at)
 
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest
