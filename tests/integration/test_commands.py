@@ -303,7 +303,8 @@ def test_the_command_line_sends_lists_answers_and_shows_in_plain_words(world: Wo
     world.run("admin", f"twin prove pump-8 --property command/motor/start/#2 --out {file}")
     words = ["verify", str(file), "--chain-id", world.admin.chain_id.hex()]
     verified = " ".join(CliRunner().invoke(root, words).stdout.split())
-    assert 'request 2 (motor/start) to pump-8, answered as failed, saying "jammed"' in verified
+    assert "request 2 (motor/start) to pump-8, sent by " in verified
+    assert ', answered as failed, saying "jammed"' in verified
 
 
 def test_the_command_line_exits_with_1_unless_the_device_succeeded(world: World) -> None:

@@ -6,9 +6,11 @@ from functools import cache
 
 import pytest
 
+from tests.unit.ledger.refusals import refused
 from tests.unit.ledger.wire import batch, create, record
 from tests.unit.proofs.test_corruption import REFERENCE, reference_verdict, verdict
 from tests.unit.proofs.world import World
+from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building.reads import state_claim
@@ -98,3 +100,22 @@ def test_a_series_is_proven_like_a_property():
         claim = builder.property_claim(TwinId("pump"), f"telemetry/{series}".encode())
         assert verdicts(claim) == {"PROVEN"}
         assert words in verify(builder.bundle(claim), chain_id).summary[0]
+
+
+def test_the_last_author_of_a_series_is_not_named_as_that_of_its_samples():
+    """The latest sample may be another's, to which this author added only older ones."""
+    builder, chain_id = world().builder(), world().genesis.chain_id
+    leaf = builder.property_claim(TwinId("pump"), b"telemetry/flow")
+    for claim in (leaf, builder.twin_claim(TwinId("pump"))):
+        summary = " ".join(verify(builder.bundle(claim), chain_id).summary)
+        assert "does not show who recorded which sample" in summary
+        assert "written by" not in summary
+    totals = verify(builder.bundle(claim_of("flow/1970-01")), chain_id)
+    assert any(each.startswith("Who recorded") for each in totals.claim.not_proven)
+
+
+def test_a_claim_of_state_values_is_given_up_once_it_is_too_large(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr("twinledger.proofs.building.reads.MAX_BYTES", 150)
+    claim_of("flow/1970-01")
+    with refused(Code.PROOF_TOO_LARGE):
+        claim_of("flow/1970-01", "flow/1970-02", "flow/1970-03")

@@ -177,7 +177,8 @@ def test_open_requests_are_proven_from_a_snapshot_without_any_block(ledger: Ledg
         assert [each.number for each in load_list(ledger.stored.store, TwinId("pump"))] == [4]
     (request,) = whole.claim.facts["twin"]["commands"]
     assert (request["name"], request["number"], request["value"]) == ("motor/start", 4, 5)
-    assert "held request 4 (motor/start) to pump, with no answer" in " ".join(whole.summary)
+    sent = "held request 4 (motor/start) to pump, sent by utility/admin with the value 5"
+    assert f"{sent}, with no answer" in " ".join(whole.summary)
 
 
 def test_a_new_kind_is_summarized_in_its_own_words_and_only_where_it_occurs(ledger: Ledger):

@@ -20,7 +20,9 @@ from twinledger.twins.range_totals import Totals, combined, of_periods
 from twinledger.twins.totals import HOUR_US, TOTALS, TotalsKey, chain_samples, hour_text
 
 LIMITS: Final = (
-    "That the device sent every reading, or that its clock was right: it dates its own samples.",
+    "Who recorded the samples: anybody who may write the series can add some, with earlier dates.",
+    "That every reading was recorded, or that its date is right: its author chooses it.",
+    "The unit, or that all samples have the same one: the twin's model may have changed.",
     "That no readings of the thing are recorded under another name.",
     "That the range is closed: samples with these dates can still be recorded later.",
 )

@@ -27,11 +27,13 @@ class LeafWords(NamedTuple):
         present: Returns them for a leaf, given the twin's id and the leaf as JSON.
         absent: Returns them for a missing leaf, given the twin's id and the leaf's key.
         counts_zero: Whether a twin without such leaves is said to have 0 of them.
+        written: The words between a leaf's own sentence and the authors of its origin.
     """
 
     present: Callable[[str, dict[str, Any]], str]
     absent: Callable[[str, str], str]
     counts_zero: bool = False
+    written: str = "It was last written by"
 
 
 def words_at(key: str) -> LeafWords:
@@ -82,7 +84,10 @@ def _no_series(twin_id: str, key: str) -> str:
 
 
 def _command(twin_id: str, leaf: dict[str, Any]) -> str:
+    content = value_from_json(leaf["value"])
+    given = "" if content is None else f" with the value {value(content)}"
     request = request_phrase(twin_id, leaf["name"], leaf["number"])
+    request += f", sent by {name(leaf['sender'])}{given}"
     if not leaf["answered"]:
         return f"{request}, with no answer (one was due before {moment(leaf['deadline_us'])})"
     return f"{request}, answered {answer_phrase(value_from_json(leaf['result']), leaf['error'])}"
@@ -96,7 +101,11 @@ def _no_command(twin_id: str, key: str) -> str:
 LEAF_WORDS: Final = {
     "property": LeafWords(_property, _no_property, counts_zero=True),
     "relationship": LeafWords(_link, _no_link, counts_zero=True),
-    "series": LeafWords(_series, _no_series),
+    "series": LeafWords(
+        _series,
+        _no_series,
+        written="This does not show who recorded which sample. The last to add any was",
+    ),
     "command": LeafWords(_command, _no_command),
 }
 """The words for each kind, by its `TwinLeafKind.name`."""

@@ -13,7 +13,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Event, EventKind, Receipt
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
-from twinledger.proofs.wording.leaves import LEAF_WORDS, count_leaves, words_at
+from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves, words_at
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import (
     day,
@@ -134,22 +134,21 @@ def _whole(twin: Facts) -> str:
 def _leaves(twin: Facts) -> Iterator[str]:
     for kind in state_kinds.TABLE.leaf_kinds:
         for leaf in twin[kind.plural]:
-            words = LEAF_WORDS[kind.name].present(twin["id"], leaf)
-            yield f"The ledger held {words}. {_origin(leaf['origin'])}"
+            words = LEAF_WORDS[kind.name]
+            yield f"The ledger held {words.present(twin['id'], leaf)}. {_origin(words, leaf)}"
 
 
-def _origin(origin: Facts) -> str:
+def _origin(words: LeafWords, leaf: Facts) -> str:
     # Not "set by": the last change may have been an increment.
-    return (
-        f"It was last written by {names(origin['authors'])} on {moment(origin['block_time_us'])}."
-    )
+    origin = leaf["origin"]
+    return f"{words.written} {names(origin['authors'])} on {moment(origin['block_time_us'])}."
 
 
 def _property(claim: claims.PropertyClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
     words = words_at(facts["key"])
     if leaf := facts["leaf"]:
         yield f"On {_when(header)} the ledger held {words.present(claim.id, leaf)}."
-        yield _origin(leaf["origin"])
+        yield _origin(words, leaf)
     else:
         yield f"On {_when(header)} the ledger held {words.absent(claim.id, facts['key'])}."
     yield f"At that time {_standing(facts['twin'])}."
