@@ -1,16 +1,17 @@
 """Migrates a twin: lists what it holds, tries again if that changes, and explains a misfit.
 
-Only the ledger decides. Its refusal has room for one part that does not fit, so the others are
-found here, with the same checks.
+The ledger's refusal has room for one part that does not fit, so the others are found here, with the
+same checks. Execution knows no units: that none changes under a stored value is checked only here.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
+from twinledger.client.models import Models
 from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
@@ -25,6 +26,7 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.access_rules import RELATIONSHIPS
 from twinledger.twins.models import CompiledModel
+from twinledger.twins.models.describing import Part, all_parts, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
 from twinledger.twins.records import Action
 from twinledger.v1 import operation_pb2
@@ -47,16 +49,16 @@ class Misfit:
     rule: str
 
 
-class DoesNotFit(Rejected):
+class DoesNotFit(LedgerError):  # noqa: N818 - named like its code
     """A migration had no effect, or would have none, because parts of the twin do not fit.
 
     Attributes:
         misfits: All of those parts, each with the first rule that it breaks.
     """
 
-    def __init__(self, misfits: Sequence[Misfit], receipt: TransactionReceipt) -> None:
+    def __init__(self, misfits: Sequence[Misfit]) -> None:
         lines = "".join(f"\n    {printable(f'{each.key}: {each.rule}')}" for each in misfits)
-        super().__init__(Code.TWIN_DOES_NOT_FIT, lines, receipt)
+        super().__init__(Code.TWIN_DOES_NOT_FIT, lines)
         self.misfits: tuple[Misfit, ...] = tuple(misfits)
 
 
@@ -78,12 +80,15 @@ class Migration:
         attempts_left = _ATTEMPTS
         while True:
             attempts_left -= 1
-            transaction = self._operations(await self._twin(self.twin_id))
+            twin = await self._twin(self.twin_id)
+            if await self._changed_units(twin):
+                raise DoesNotFit(await self._misfits())
+            transaction = self._operations(twin)
             try:
                 return await (self._simulate if dry_run else self._submit)(transaction)
             except Rejected as rejected:
                 if rejected.code is Code.TWIN_DOES_NOT_FIT and (misfits := await self._misfits()):
-                    raise DoesNotFit(misfits, rejected.receipt) from rejected
+                    raise DoesNotFit(misfits) from rejected
                 if rejected.code is not Code.MIGRATION_OUTDATED or not attempts_left:
                     raise
 
@@ -152,7 +157,38 @@ class Migration:
                 elif error.code is not Code.TWIN_NOT_FOUND:  # only the ledger sees a hidden target
                     raise
         named = f"in {model.id}, "
-        return [Misfit(key, refusals[key].detail.removeprefix(named)) for key in sorted(refusals)]
+        rules = await self._changed_units(twin)
+        rules |= {key: error.detail.removeprefix(named) for key, error in refusals.items()}
+        return [Misfit(key, rules[key]) for key in sorted(rules)]
+
+    async def _changed_units(self, twin: Twin) -> dict[str, str]:
+        """Returns, by key, a rule for each value that stays and would be read in another unit."""
+        if not all(each.startswith(CHECKED_PREFIX) for each in (twin.model, self.model)):
+            return {}
+        old, new = await self._parts(twin.model), await self._parts(self.model)
+        changed = {(c.section, c.path) for c in map(ChangedProperty.from_message, self.changes)}
+        kept: list[tuple[str, str, PropertyValue, str]] = [
+            (f"{each.section}/{each.path}", each.path, each.value, "set it")
+            for each in twin.properties
+            if (each.section, each.path) not in changed
+        ]
+        kept += [
+            (f"telemetry/{each.name}", each.name, each.value, "rename the series in the new model")
+            for each in twin.series
+        ]
+        return {
+            key: f"{inner} is in {before}, and would be read as {after}; {advice}"
+            for key, path, value, advice in kept
+            for inner in _paths_in(path, value)
+            if (before := unit_at(old, inner)) and (after := unit_at(new, inner))
+            if before != after
+        }
+
+    async def _parts(self, model_id: str) -> dict[str, Part]:
+        models = Models(self.sender, self.reads)
+        records = await models.resolve(model_id, timeout_seconds=self.timeout_seconds)
+        parts = all_parts(model_id, {key: each.model for key, each in records.items()})
+        return {each.path: each for each in parts}
 
     async def _model_after(self, twin_id: str) -> CompiledModel | None:
         """Returns the model that a twin has after the migration; None for a free label."""
@@ -160,3 +196,11 @@ class Migration:
         is_checked = model_id.startswith(CHECKED_PREFIX)
         raw = await self.reads.state_record(compiled_key(model_id)) if is_checked else None
         return None if raw is None else decode_compiled(model_id, raw)
+
+
+def _paths_in(path: str, value: PropertyValue) -> Iterator[str]:
+    """Yields the path of a value, and those of the fields and entries inside it."""
+    yield path
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            yield from _paths_in(f"{path}/{key}", inner)

@@ -206,7 +206,8 @@ class Twins:
         `Ledger.simulate` would, which is not proven. `timeout_seconds` applies to each call.
 
         Raises:
-            DoesNotFit: with every property and relationship that the new model does not allow.
+            DoesNotFit: with every property and relationship that the new model does not allow, and
+                every value and series whose unit it would change.
             LedgerError: as `Ledger.submit`; MODEL_UNRELATED if it would become something else.
         """
         update = operations.update_twin(twin_id, changes, set=set, delete=delete, desired=desired)
