@@ -212,6 +212,11 @@ def test_an_id_that_the_shell_cut_off_leads_to_the_list(world: World):
     assert PUMP in User().follow(Step.LIST_MODELS, output)
 
 
+def test_a_misfit_leads_to_the_model(world: World):
+    output = world.fail("MODEL_VIOLATION", "twin", "create", "misfit", "--model", PUMP, "haed=1")
+    assert "motor/shaft" in User().follow(Step.SHOW_MODEL, output, model=PUMP)
+
+
 def test_show_lists_what_is_inherited_and_in_components(world: World):
     rows = [line.split() for line in world.type("model", "show", PUMP).splitlines()]
     assert rows[-5:] == [

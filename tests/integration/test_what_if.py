@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 
 from tests.integration.single_node import SingleNode
 from tests.unit.ledger.refusals import refused
-from tests.unit.twins.models.build import model, prop, relationship
+from tests.unit.twins.models.build import command, model, prop, relationship, telemetry
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,
@@ -26,6 +26,7 @@ from twinledger.client import (
     Role,
     Simulation,
     SyncLedger,
+    Timestamp,
     TransactionReceipt,
     Value,
     connect_sync,
@@ -33,6 +34,7 @@ from twinledger.client import (
 from twinledger.client import operations as op
 from twinledger.client.migrating import Migration
 from twinledger.ledger.limits import Limits
+from twinledger.twins.totals import HOUR_US
 
 OPERATOR = "utility/operator"
 LIMITS = Limits(max_operations=2000, max_relationships=3)
@@ -266,10 +268,10 @@ def test_the_command_migrates_in_one_transaction_and_the_past_stays_readable(wor
     before = world.admin.twins.get("fan-1")
     listed = world.run("twin", "migrate", "fan-1", FAN, "--dry-run")
     assert (listed.exit_code, listed.stderr.count("\n    ")) == (1, 4)
-    command = ["twin", "migrate", "fan-1", FAN, "serial=17", "--delete", "sped"]
-    command += ["--delete-desired", "speed", "--unrelate", "feeds/fan-1"]
-    assert "5.0" in world.run(*command, "--dry-run").stdout
-    assert "TWIN_MIGRATED fan-1, version 4" in world.run(*command).stdout
+    words = ["twin", "migrate", "fan-1", FAN, "serial=17", "--delete", "sped"]
+    words += ["--delete-desired", "speed", "--unrelate", "feeds/fan-1"]
+    assert "5.0" in world.run(*words, "--dry-run").stdout
+    assert "TWIN_MIGRATED fan-1, version 4" in world.run(*words).stdout
     world.admin.linearize()
     after = world.admin.twins.get("fan-1")
     assert (after.model, repr(after.reported)) == (FAN, "{'serial': '17', 'speed': 5.0}")
@@ -310,3 +312,93 @@ def test_a_history_does_not_name_hidden_properties_that_a_migration_listed(world
     *_, migration = world.operator.twins.history("shy")
     assert migration.withheld
     assert "serial" not in str(migration.operation)
+
+
+def gauge(version: int, unit: str) -> dict[str, object]:
+    """Returns a model in which all but `height` has the unit."""
+    measured = {"schema": "double", "unit": unit}
+    field = {"@type": ["Field", "Pressure"], "name": "high", **measured}
+    return {
+        "@context": ["dtmi:dtdl:context;3", "dtmi:dtdl:extension:quantitativeTypes;1"],
+        "@id": f"dtmi:utility:Gauge;{version}",
+        "@type": "Interface",
+        "contents": [
+            {"@type": ["Property", "Pressure"], "name": "inlet", **measured},
+            {"@type": ["Telemetry", "Pressure"], "name": "outlet", **measured},
+            {"@type": ["Property", "Length"], "name": "height", **measured, "unit": "metre"},
+            {
+                "@type": "Property",
+                "name": "range",
+                "schema": {"@type": "Object", "fields": [field]},
+            },
+        ],
+    }
+
+
+def test_a_migration_never_gives_old_values_another_unit(world: World) -> None:
+    ledger, old, new = world.admin, "dtmi:utility:Gauge;1", "dtmi:utility:Gauge;2"
+    ledger.models.add(gauge(1, "bar"), gauge(2, "kilopascal"))
+    values: dict[str, Value] = {"inlet": 5, "height": 2, "range": {"high": 9}}
+    for twin_id in ("gauge-1", "gauge-2"):
+        ledger.twins.create(twin_id, model=old, set=values)
+    ledger.twins.record("gauge-1", {"outlet": [(ledger.now_us, 4.0)]})
+    refusal = world.run("twin", "migrate", "gauge-1", new, "typo=1", "--json")
+    rules = {each["key"]: each["rule"] for each in json.loads(refusal.stderr)["misfits"]}
+    assert list(rules) == ["reported/inlet", "reported/range", "reported/typo", "telemetry/outlet"]
+    assert rules["reported/inlet"] == "inlet is in bar, and would be read as kilopascal; set it"
+    with pytest.raises(DoesNotFit, match="range/high is in bar"):
+        ledger.twins.migrate("gauge-2", new, set={"inlet": 500}, dry_run=True)
+    ledger.twins.migrate("gauge-2", new, set={"inlet": 500, "range": {"high": 900}})
+    assert ledger.twins.get("gauge-2").model == new
+
+
+def test_samples_requests_and_results_are_read_as_the_model_means_them(world: World) -> None:
+    panel = model("dtmi:utility:Panel;1", telemetry("code", "string"), command("show", "string"))
+    world.admin.submit(op.register_model(panel), op.create_twin("panel", model=panel.id))
+    assert world.run("twin", "record", "panel", "code", "404").exit_code == 0
+    assert world.run("twin", "command", "panel", "show", "-1.10").exit_code == 0
+    world.admin.linearize()
+    twin = world.admin.twins.get("panel")
+    assert (twin.series[0].value, twin.commands[0].value) == ("404", "-1.10")
+    assert "No such option" in world.run("twin", "command", "panel", "show", "--wiat").stderr
+
+
+@pytest.mark.parametrize(
+    ("words", "part"),
+    [
+        ("record idle-1 level -4.5", "telemetry/level"),
+        ("record idle-2 level --csv -", "telemetry/level"),
+        ("command idle-3 stop", "command/stop/#2"),
+    ],
+)
+def test_samples_and_requests_have_dry_runs(world: World, words: str, part: str) -> None:
+    twin_id = words.split()[1]
+    world.admin.twins.create(twin_id)
+    printed = world.run("twin", *words.split(), "--dry-run", text="2020-01-01T00:00Z,1").stdout
+    assert part in printed
+    world.admin.linearize()
+    assert world.admin.twins.get(twin_id).version == 1
+
+
+def test_a_dry_run_of_model_add_builds_on_registered_models_and_adds_none(
+    world: World, tmp_path: Path
+) -> None:
+    pipe = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:utility:Pipe;1", "@type": "Interface"}
+    (tmp_path / "pipe.json").write_text(json.dumps(pipe | {"extends": DUCT}))
+    printed = world.run("model", "add", str(tmp_path), "--dry-run").stdout
+    assert printed == "dtmi:utility:Pipe;1\nWould register 1 model. Nothing was changed.\n"
+    world.admin.linearize()
+    with refused(Code.MODEL_NOT_FOUND):
+        world.admin.models.get("dtmi:utility:Pipe;1")
+
+
+def test_samples_and_totals_take_the_same_times_and_explain_a_wrong_name(world: World) -> None:
+    ledger = world.admin
+    ledger.twins.create("well")
+    ledger.twins.record("well", {"level": [(ledger.now_us - 10**6, 1.5)]})
+    assert "samples  1" in world.run("twin", "totals", "well", "level", "--from", "now-5m").stdout
+    assert ledger.twins.samples("well", "level", Timestamp(0)).values == [1.5]
+    assert ledger.twins.totals("well", "level", Timestamp(0), Timestamp(HOUR_US)).count == 0
+    for name in ("samples", "totals"):
+        printed = world.run("twin", name, "well", "levl", "--from", "now-1h", "--to", "now")
+        assert printed.stderr == "well has no series levl; it has level.\n"

@@ -20,6 +20,7 @@ from inspect import Parameter
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, NewType, Protocol, TypeAlias, Union, get_args, get_origin
 
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, invariant
 
 Check: TypeAlias = Callable[[Any], Any]
@@ -42,8 +43,8 @@ READ_LATER: Final = "read later"
 
 Count: TypeAlias = Annotated[int, Between(0, 2**32 - 1)]
 Microseconds: TypeAlias = Annotated[int, Between(-(2**63), 2**63 - 1, "microseconds since 1970")]
-Time: TypeAlias = datetime | Microseconds
-"""A datetime with a time zone, or microseconds since 1970."""
+Time: TypeAlias = datetime | Timestamp | Microseconds
+"""A datetime with a time zone, a Timestamp, or microseconds since 1970."""
 Seconds: TypeAlias = Annotated[float, Between(0, math.inf)]
 FiniteSeconds: TypeAlias = Annotated[float, Between(0, 10**9)]
 

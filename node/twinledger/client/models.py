@@ -3,7 +3,7 @@
 import asyncio
 import json
 import os
-from collections.abc import AsyncGenerator, Iterable, Mapping, MutableSequence, Sequence
+from collections.abc import AsyncGenerator, Container, Iterable, Mapping, MutableSequence, Sequence
 from dataclasses import dataclass
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -73,13 +73,14 @@ class Models:
         self._reads = reads
 
     async def add(
-        self, *documents: Document, timeout_seconds: Seconds | None = None
+        self, *documents: Document, dry_run: bool = False, timeout_seconds: Seconds | None = None
     ) -> AddedModels:
         """Registers the models of DTDL documents, in any order, in as few transactions as possible.
 
         They may build on registered models. Everything is checked before anything is sent. Models
         that are registered with the same content are skipped, so after an interruption call it
-        again. `timeout_seconds` applies to each read and each transaction.
+        again. `timeout_seconds` applies to each read and each transaction. With `dry_run` it
+        stops after the checks, and `added` names what it would register.
 
         Raises:
             InvalidDocuments: the documents have problems.
@@ -87,6 +88,10 @@ class Models:
                 naming every missing namespace; the errors of `Ledger.submit`.
         """
         models = await self._parse(documents, timeout_seconds)
+        if dry_run:
+            plan = await self._plan(models, timeout_seconds)
+            new = {each.register_model.model.id for transaction in plan for each in transaction}
+            return _added(models, new, [])
         receipts: list[TransactionReceipt] = []
         for repeats_left in reversed(range(len(models) + 1)):
             try:
@@ -97,12 +102,8 @@ class Models:
                 # each repeat has at least one model less to register.
                 if rejected.code is not Code.MODEL_EXISTS or not repeats_left:
                     raise
-        added = dict.fromkeys(event.subject for each in receipts for event in each.events)
-        return AddedModels(
-            tuple(each.id for each in models if each.id in added),
-            tuple(each.id for each in models if each.id not in added),
-            tuple(receipts),
-        )
+        added = {event.subject for each in receipts for event in each.events}
+        return _added(models, added, receipts)
 
     async def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
         """Returns a model without what it inherits, and who registered it.
@@ -171,18 +172,34 @@ class Models:
         timeout_seconds: float | None,
     ) -> None:
         """Registers the models that are not on the ledger, and appends the receipts."""
+        for transaction in await self._plan(models, timeout_seconds):
+            signed = self._sender.sign(transaction)
+            status = await self._sender.submit(signed, timeout_seconds=timeout_seconds)
+            receipts.append(receipt_of(status))
+
+    async def _plan(
+        self, models: Sequence[Model], timeout_seconds: float | None
+    ) -> Sequence[Sequence[Operation]]:
+        """Checks the models against the ledger; returns the transactions for those it lacks."""
         registered = await self._reads.models([each.id for each in models], timeout_seconds)
         _require_same(models, registered)
         new = [each for each in models if each.id not in registered]
         if not new:
-            return
+            return []
         member = names.member_of(self._sender.signer().identity)
         agreed = (await self._reads.consortium(timeout_seconds, allow_uncertified=False)).consortium
         require_namespaces(agreed, member, [each.id for each in new])
-        for batch in packed(new, agreed.limits):
-            signed = self._sender.sign(batch)
-            status = await self._sender.submit(signed, timeout_seconds=timeout_seconds)
-            receipts.append(receipt_of(status))
+        return packed(new, agreed.limits)
+
+
+def _added(
+    models: Sequence[Model], added: Container[str], receipts: Sequence[TransactionReceipt]
+) -> AddedModels:
+    return AddedModels(
+        tuple(each.id for each in models if each.id in added),
+        tuple(each.id for each in models if each.id not in added),
+        tuple(receipts),
+    )
 
 
 def packed(models: Iterable[Model], limits: Limits) -> list[list[Operation]]:

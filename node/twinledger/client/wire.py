@@ -53,7 +53,7 @@ def microseconds(time: datetime | Timestamp | int) -> int:
     return (time - EPOCH) // timedelta(microseconds=1)
 
 
-def stated_microseconds(time: datetime | int) -> int:
+def stated_microseconds(time: datetime | Timestamp | int) -> int:
     """Converts a time that will be signed, where a wrong unit would stay in the history for ever.
 
     Raises:

@@ -223,3 +223,9 @@ def test_the_documented_examples_are_valid_operations() -> None:
     assert examples
     for line in examples:
         read_operation(operations.from_json(parse(line)), Limits())
+
+
+def test_the_page_has_an_example_of_each_operation_on_samples_commands_and_models() -> None:
+    page = (Path(__file__).parents[3] / "docs" / "json.md").read_text(encoding="utf-8")
+    for kind in ("record", "send_command", "answer_command", "migrate"):
+        assert f'\n{{"operation": "{kind}", ' in page

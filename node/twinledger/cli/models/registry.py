@@ -29,16 +29,19 @@ twinledger model add ontology/ --devnet D --as maker/admin
 """,
 )
 @files_argument
+@click.option("--dry-run", is_flag=True, help="Change nothing; check the files against the ledger.")
 @json_option
 @connection_options
-def add(paths: tuple[Path, ...], as_json: bool, connection: Connection) -> None:
+def add(paths: tuple[Path, ...], dry_run: bool, as_json: bool, connection: Connection) -> None:
     """Registers the models of DTDL files, for ever.
 
     A folder stands for all .json files below it. They may build on registered models. Models that
     are registered already with the same content are skipped, so you can run it again.
     """
     try:
-        outcome = connection.run_up_to_date(lambda ledger: ledger.models.add(*paths))
+        outcome = connection.run_up_to_date(
+            lambda ledger: ledger.models.add(*paths, dry_run=dry_run)
+        )
     except InvalidDocuments as invalid:
         exit_with_problems(invalid.problems, as_json)
     if as_json:
@@ -46,7 +49,10 @@ def add(paths: tuple[Path, ...], as_json: bool, connection: Connection) -> None:
         return
     for model_id in outcome.added:
         click.echo(model_id)
-    if outcome.added:
+    if dry_run:
+        count = plural(len(outcome.added), "model", "models")
+        click.echo(f"Would register {count}. Nothing was changed.")
+    elif outcome.added:
         transactions = plural(len(outcome.receipts), "transaction", "transactions")
         click.echo(f"Registered {plural(len(outcome.added), 'model', 'models')} in {transactions}.")
     if outcome.unchanged or not outcome.added:

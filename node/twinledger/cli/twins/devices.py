@@ -1,7 +1,10 @@
 """The `twinledger twin` commands that send requests to devices, list them and answer them."""
 
+from collections.abc import Mapping
 from contextlib import aclosing
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -12,24 +15,26 @@ from twinledger.cli.shell.connection import (
     authors_of,
     connection_options,
 )
+from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import full_option, json_option
 from twinledger.cli.shell.output import print_json, print_json_line, print_table, time_text
 from twinledger.cli.shell.rendering import value_text
-from twinledger.cli.twins.writing import submits
+from twinledger.cli.twins.model_values import as_meant
+from twinledger.cli.twins.writing import NEGATIVE_VALUES, submits, value_argument
 from twinledger.client import (
     Command,
     CommandOutcome,
     CommandStatus,
     Ledger,
     Operation,
+    Simulation,
     Twin,
     operations,
 )
 
 _TWIN = click.argument("twin_id", metavar="ID")
 _NAME = click.argument("name")
-_VALUE = click.argument("value", default="null", metavar="[VALUE]")
 
 
 @click.command(
@@ -39,10 +44,11 @@ _VALUE = click.argument("value", default="null", metavar="[VALUE]")
 twinledger twin command pump-7 reboot --wait --devnet D
 twinledger twin command pump-7 motor/start 1450 --within 5m --device utility/gateway-1 --devnet D
 """,
+    context_settings=NEGATIVE_VALUES,
 )
 @_TWIN
 @_NAME
-@_VALUE
+@value_argument("request", "null")
 @click.option(
     "--within",
     default="30s",
@@ -58,39 +64,44 @@ twinledger twin command pump-7 motor/start 1450 --within 5m --device utility/gat
     help="Wait for the answer; exit with 1 if it is an error, or none comes.",
 )
 @also_sign_option
+@dry_run_option
 @full_option
 @json_option
 @connection_options
 def send_command(
     twin_id: str,
     name: str,
-    value: str,
+    request: str,
     within: int,
     device: str,
     wait: bool,
     also: tuple[Path, ...],
+    dry_run: bool,
     full: bool,
     as_json: bool,
     connection: Connection,
 ) -> None:
     """Asks a twin's devices to do something, such as reboot, with a VALUE if it needs one."""
-    content, authors = value_of(value), authors_of(connection, also)
+    authors = authors_of(connection, also)
 
-    async def work(ledger: Ledger) -> CommandOutcome:
+    async def send(ledger: Ledger, meant: Mapping[str, Any]) -> CommandOutcome | Simulation:
+        value = value_of(meant["request"])
+        if dry_run:
+            due = ledger.now_us + within * 1_000_000
+            operation = operations.send_command(twin_id, name, value, deadline=due, device=device)
+            return await ledger.simulate(operation, co_authors=[each.name for each in authors[1:]])
         sent = await ledger.twins.command(
-            twin_id,
-            name,
-            content,
-            within_seconds=within,
-            device=device,
-            wait=False,
-            authors=authors,
+            twin_id, name, value, within_seconds=within, device=device, wait=False, authors=authors
         )
         if not as_json:
             click.echo(f"Sent {name} to {twin_id} as request {sent.number}.")
         return await ledger.twins.outcome(twin_id, sent.number) if wait else sent
 
-    outcome = connection.run(work)
+    typed = {"twin_id": twin_id, "name": name, "request": request}
+    outcome = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
+    if isinstance(outcome, Simulation):
+        print_simulation(outcome, [], as_json=as_json)
+        return
     if as_json:
         print_json(outcome)
     elif wait:
@@ -160,17 +171,18 @@ def _request_text(request: Command, full: bool) -> str:
 twinledger twin answer pump-7 reboot 12 --profile device.toml
 twinledger twin answer pump-7 motor/start 13 --error jammed --profile device.toml
 """,
+    context_settings=NEGATIVE_VALUES,
 )
 @_TWIN
 @_NAME
 @click.argument("number", type=click.IntRange(1))
-@_VALUE
+@value_argument("result", "null")
 @click.option("--error", metavar="TEXT", help="Answer that it failed, and why.")
 @also_sign_option
 @submits
-def answer(twin_id: str, name: str, number: int, value: str, error: str | None) -> Operation:
+def answer(twin_id: str, name: str, number: int, result: str, error: str | None) -> Operation:
     """Answers a request as a device: it is done, with a VALUE if it has a result, or it failed."""
-    return operations.answer_command(twin_id, name, number, value_of(value), error=error)
+    return operations.answer_command(twin_id, name, number, value_of(result), error=error)
 
 
 def print_requests(twin: Twin, full: bool) -> None:

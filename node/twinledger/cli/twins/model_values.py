@@ -1,18 +1,26 @@
 """What a twin's model adds to the commands: units, and the meaning of typed values."""
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, TypeVar
 
 from twinledger.cli.shell.arguments import parse_time, value_of
-from twinledger.client import Code, Ledger, LedgerError, Section, Timestamp, Twin
-from twinledger.twins.models import CompiledModel, compile_model, read_model
+from twinledger.client import Code, Ledger, LedgerError, Rejected, Section, Timestamp, Twin
+from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
 from twinledger.twins.models.describing import all_parts, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _SECTIONS: Final = {"values": Section.REPORTED, "desired": Section.DESIRED}
 """The arguments that hold texts of the form PATH=VALUE."""
+_TYPES: Final[dict[str, Callable[[CompiledModel, str], ValueType | None]]] = {
+    "sample": CompiledModel.series_type,
+    "request": lambda model, name: model.command_types(name).request,
+    "result": lambda model, name: model.command_types(name).response,
+}
+"""The arguments that hold one VALUE, for the series or command in the argument `name`."""
+_Result = TypeVar("_Result")
 
 
 async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
@@ -25,40 +33,70 @@ async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
     return {path: f" {unit}" for path in paths if (unit := unit_at(parts, path))}
 
 
+async def as_meant(
+    ledger: Ledger,
+    arguments: Mapping[str, Any],
+    attempt: Callable[[Mapping[str, Any]], Awaitable[_Result]],
+) -> _Result:
+    """Tries a command's arguments as typed, and if the model refuses them, as it needs them.
+
+    The model is read only after a misfit, so most writes need no read and no right to it.
+    """
+    try:
+        return await attempt(arguments)
+    except Rejected as rejected:
+        if rejected.code is not Code.MODEL_VIOLATION:
+            raise
+        meant = await fitted_to_model(ledger, arguments)
+        if meant == arguments:
+            raise
+    return await attempt(meant)
+
+
 async def fitted_to_model(ledger: Ledger, arguments: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns a command's arguments with each PATH=VALUE in the form that the model needs.
+    """Returns a command's arguments with each value in the form that the model needs.
 
     They stay as they are if the caller may not read which model the twin has.
     """
-    if not any(arguments.get(name) for name in _SECTIONS):
-        return dict(arguments)
+    meant = dict(arguments)
+    if not any(arguments.get(name) for name in (*_SECTIONS, *_TYPES)):
+        return meant
     try:
         model_id = arguments.get("model") or (await ledger.twins.get(arguments["twin_id"])).model
     except LedgerError as error:
         if error.code is not Code.TWIN_NOT_FOUND:
             raise
-        return dict(arguments)
+        return meant
     compiled: dict[str, CompiledModel] = {}
     for key, record in (await ledger.models.resolve(model_id)).items():
         compiled[key] = compile_model(read_model(record.model), compiled.get)
-    return dict(arguments) | {
-        name: tuple(_fitted(compiled[model_id], section, each) for each in arguments[name])
-        for name, section in _SECTIONS.items()
-    }
+    model = compiled[model_id]
+    for name in _SECTIONS.keys() & arguments:
+        meant[name] = tuple(
+            _fitted_assignment(model, _SECTIONS[name], each) for each in meant[name]
+        )
+    for name in _TYPES.keys() & arguments:
+        meant[name] = _fitted(partial(_TYPES[name], model, arguments["name"]), meant[name])
+    return meant
 
 
-def _fitted(model: CompiledModel, section: Section, assignment: str) -> str:
-    """Returns PATH=VALUE in the first form that the model allows, or else unchanged."""
-    path, _, text = assignment.partition("=")
+def _fitted_assignment(model: CompiledModel, section: Section, assignment: str) -> str:
+    path, equals, text = assignment.partition("=")
+    return path + equals + _fitted(partial(model.property_type, section, path), text)
+
+
+def _fitted(type_of: Callable[[], ValueType | None], text: str) -> str:
+    """Returns a value in the first form that its type allows, or else unchanged."""
     for form in _forms(text):
         try:
-            model.property_type(section, path).conform(value_of(form))
+            if value_type := type_of():
+                value_type.conform(value_of(form))
         except LedgerError as error:
             if error.code is not Code.MODEL_VIOLATION:
                 raise
         else:
-            return f"{path}={form}"
-    return assignment
+            return form
+    return text
 
 
 def _forms(text: str) -> Iterator[str]:

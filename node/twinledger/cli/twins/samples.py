@@ -3,29 +3,36 @@
 import json
 import time
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Mapping, Sequence
+from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, TypeAlias
 
 import click
 
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import wants_json
 from twinledger.cli.shell.options import json_option
-from twinledger.cli.shell.output import print_json, print_warnings, spinner
+from twinledger.cli.shell.output import print_json, spinner
 from twinledger.cli.shell.sample_files import (
     SampleFile,
     read_samples,
     sample_lines,
     sample_value,
 )
+from twinledger.cli.twins.model_values import as_meant
+from twinledger.cli.twins.totals import explain_emptiness
+from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
     Ledger,
     PropertyValue,
     RecordingError,
     Samples,
+    Simulation,
     Timestamp,
     TransactionReceipt,
     operations,
@@ -36,6 +43,7 @@ from twinledger.ledger.json_form import value_to_json
 from twinledger.proofs.wording.phrases import plural
 
 _RESUME: Final = "The same command, without --force, records what is missing."
+_Recorded: TypeAlias = tuple[Samples, Sequence[TransactionReceipt]]
 
 
 @click.command(
@@ -44,11 +52,11 @@ _RESUME: Final = "The same command, without --force, records what is missing."
 twinledger twin record pump-7 temperature 73.9
 twinledger twin record pump-7 temperature --csv readings.csv
 """,
-    context_settings={"ignore_unknown_options": True},  # so that a VALUE may be -4.5
+    context_settings=NEGATIVE_VALUES,
 )
 @click.argument("twin_id", metavar="ID")
 @click.argument("series")
-@click.argument("value", required=False)
+@value_argument("value")
 @click.option(
     "--csv",
     "file",
@@ -56,6 +64,7 @@ twinledger twin record pump-7 temperature --csv readings.csv
     help="A file with a time and a value on each line, or - for standard input.",
 )
 @click.option("--force", is_flag=True, help="Do not look for samples that are already recorded.")
+@dry_run_option
 @json_option
 @connection_options
 def record(
@@ -64,6 +73,7 @@ def record(
     value: str | None,
     file: Path | None,
     force: bool,
+    dry_run: bool,
     as_json: bool,
     connection: Connection,
 ) -> None:
@@ -73,36 +83,42 @@ def record(
     without a zone are UTC. Nothing is sent unless every line is valid.
 
     Samples that the series already has are skipped, so an import can be repeated or resumed.
+    A dry run takes as many samples as fit one transaction.
     """
-    if value is not None and value.startswith("-") and isinstance(sample_value(value), str):
-        raise click.NoSuchOption(value, possibilities=("--csv", "--force"))
-    if value is not None and file is None:
-        samples = Samples([time.time_ns() // 1000], [sample_value(value)])
-        operation = operations.record(twin_id, {series: samples})
-        receipt = connection.run(lambda ledger: ledger.submit(operation))
-        _print_recorded(f"{twin_id}'s {series}", samples, [receipt], 0, False, as_json)
-    elif value is None and file is not None:
-        content = read_samples(file)
-        try:
-            with spinner(f"Recording {content.name}"):
-                samples, receipts = connection.run(
-                    lambda ledger: _import(ledger, twin_id, series, content, force)
-                )
-        except KeyboardInterrupt:
-            if not wants_json(click.get_current_context()):
-                click.echo(f"Some samples may be recorded. {_RESUME}", err=True)
-            raise
-        skipped = len(content.lines) - len(samples)
-        subject = f"{twin_id}'s {series}"
-        _print_recorded(subject, samples, receipts, skipped, content.zoneless, as_json)
-    else:
+    if (value is None) == (file is None):
         raise click.UsageError("give either a VALUE, such as 73.9, or --csv FILE")
+    content = None if file is None else read_samples(file)
+
+    async def send(ledger: Ledger, meant: Mapping[str, Any]) -> _Recorded | Simulation:
+        if content is not None:
+            return await _import(ledger, twin_id, series, content, force, dry_run)
+        samples = Samples([time.time_ns() // 1000], [sample_value(meant["sample"])])
+        operation = operations.record(twin_id, {series: samples})
+        if dry_run:
+            return await ledger.simulate(operation)
+        return samples, [await ledger.submit(operation)]
+
+    typed = {"twin_id": twin_id, "name": series, "sample": value}
+    try:
+        with spinner(f"Recording {content.name}") if content else nullcontext():
+            result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
+    except KeyboardInterrupt:
+        if content and not wants_json(click.get_current_context()):
+            click.echo(f"Some samples may be recorded. {_RESUME}", err=True)
+        raise
+    if isinstance(result, Simulation):
+        print_simulation(result, [], as_json=as_json)
+        return
+    samples, receipts = result
+    skipped = len(content.lines) - len(samples) if content else 0
+    zoneless = content is not None and content.zoneless
+    _print_recorded(f"{twin_id}'s {series}", samples, receipts, skipped, zoneless, as_json)
 
 
 async def _import(
-    ledger: Ledger, twin_id: str, series: str, file: SampleFile, force: bool
-) -> tuple[Samples, Sequence[TransactionReceipt]]:
-    """Records the samples of a file that the series lacks; returns them and the receipts."""
+    ledger: Ledger, twin_id: str, series: str, file: SampleFile, force: bool, dry_run: bool
+) -> _Recorded | Simulation:
+    """Records the samples of a file that the series lacks, or simulates that."""
     latest_us = max(file.times_us)
     try:
         check_not_ahead(series, latest_us, ledger.now_us)
@@ -112,6 +128,8 @@ async def _import(
     known = Samples() if force else await _recorded_before(ledger, twin_id, series, file)
     indexes = _missing(file, known)
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
+    if dry_run and samples:
+        return await ledger.simulate(operations.record(twin_id, {series: samples}))
     try:
         return samples, await ledger.twins.record(twin_id, {series: samples})
     except RecordingError as error:
@@ -207,11 +225,15 @@ def print_samples(
 
     A TIME is like 2027-03-01T08:00Z or now-2h.
     """
-    samples = connection.run(lambda ledger: ledger.twins.samples(twin_id, series, start, end))
+
+    async def work(ledger: Ledger) -> Samples:
+        samples = await ledger.twins.samples(twin_id, series, start, end)
+        if not as_json and not samples:
+            await explain_emptiness(ledger, twin_id, series)
+        return samples
+
+    samples = connection.run(work)
     if as_json:
         print_json({"twin": twin_id, "series": series, **samples.to_json()})
     else:
         click.echo("\n".join(sample_lines(samples)))
-        if not samples:
-            within = "" if start is None and end is None else " in that range"
-            print_warnings([f"{twin_id} has no samples of {series}{within}."])

@@ -13,14 +13,22 @@ from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
 from twinledger.ledger.untrusted import shortened
 from twinledger.proofs.wording.phrases import names, rounded
-from twinledger.twins.totals import hour_text
+from twinledger.twins.totals import HOUR_US, hour_text
+
+
+def _hour_of(ctx: click.Context, parameter: click.Parameter, text: str) -> int | None:
+    """Parses a time. One like now-2h is never a full hour, so the range grows to hold it."""
+    time_us = time_of(ctx, parameter, text)
+    if time_us is None or not text.startswith("now"):
+        return time_us
+    return time_us - time_us % HOUR_US + (HOUR_US if parameter.name == "to_us" else 0)
 
 
 @click.command(
     cls=ExampledCommand,
     example="""
 twinledger twin totals pump-7 flow --from 2026-12-01T00:00Z --to 2027-01-01T00:00Z --devnet D
-twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T18:00Z --hourly
+twinledger twin totals pump-7 flow --from now-12h --hourly
 twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:00Z --proof f.proof
 """,
 )
@@ -30,17 +38,18 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
     "--from",
     "from_us",
     required=True,
-    callback=time_of,
+    callback=_hour_of,
     metavar="TIME",
-    help="The beginning: a full hour, such as 2026-12-24T06:00Z.",
+    help="The beginning: a full hour, such as 2026-12-24T06:00Z, or the hour of now-2h.",
 )
 @click.option(
     "--to",
     "to_us",
-    required=True,
-    callback=time_of,
+    default="now",
+    show_default=True,
+    callback=_hour_of,
     metavar="TIME",
-    help="The end: a full hour. Samples of exactly this time do not count.",
+    help="The end: a full hour, which is excluded, or the end of the hour of a time like now-2h.",
 )
 @click.option(
     "--hourly", is_flag=True, help="Show each hour. Samples are checked with such a proof."
@@ -73,7 +82,7 @@ def totals(
         else:
             rows = [await ledger.twins.totals(twin_id, series, from_us, to_us)]
         if not as_json and not any(row.count for row in rows):
-            await _explain_emptiness(ledger, twin_id, series)
+            await explain_emptiness(ledger, twin_id, series)
         return rows
 
     rows = connection.run(work)  # also before a proof: a misspelt name would have a valid one
@@ -99,7 +108,7 @@ def _figures(row: Totals) -> tuple[object, ...]:
     return (row.count, row.min, row.max, rounded(row.sum), rounded(row.mean))
 
 
-async def _explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
+async def explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
     """Says whether the name or the range is the reason that there are no samples."""
     known = {each.name: each for each in (await ledger.twins.get(twin_id)).series}
     if series in known:

@@ -1,9 +1,11 @@
 """The `twinledger twin` commands that change twins. Each submits one operation."""
 
 import functools
+import json
 from collections.abc import Callable, Sequence
+from difflib import get_close_matches
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -16,22 +18,25 @@ from twinledger.cli.shell.connection import (
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import expected_version_option, json_option
+from twinledger.cli.shell.failures import error_json
+from twinledger.cli.shell.options import Command, expected_version_option, json_option
 from twinledger.cli.shell.output import print_json, print_warnings, warnings_json
 from twinledger.cli.shell.rendering import read_warnings
-from twinledger.cli.twins.model_values import fitted_to_model
+from twinledger.cli.shell.sample_files import sample_value
+from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.client import (
-    Code,
+    DoesNotFit,
     Ledger,
     Operation,
-    Rejected,
     Simulation,
     Subject,
     TransactionReceipt,
     operations,
 )
+from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import Section, member_of
 
+NEGATIVE_VALUES: Final = {"ignore_unknown_options": True}
 _TWIN = click.argument("twin_id", metavar="ID")
 _VALUES = click.argument("values", nargs=-1, metavar="[PATH=VALUE]...")
 _DESIRED = click.option(
@@ -70,36 +75,30 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
         operation, authors = build(**arguments), authors_of(connection, also)
         warnings = read_warnings([operation])
 
-        async def attempt(ledger: Ledger, operation: Operation) -> TransactionReceipt | Simulation:
-            if dry_run:
-                return await ledger.simulate(operation, co_authors=[a.name for a in authors[1:]])
-            return await ledger.submit(operation, authors=authors)
-
         async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-            warnings.extend(await _unknown_member_warnings(ledger, operation))
-            # The model is read only after a misfit, so most writes need no read and no right to it.
-            try:
-                result = await attempt(ledger, operation)
-            except Rejected as rejected:
-                if meant := await reread(ledger, rejected.code):
-                    return await attempt(ledger, meant)
-                raise
-            if isinstance(result, Simulation) and (
-                meant := await reread(ledger, result.receipt.code)
-            ):
-                return await attempt(ledger, meant)
-            return result
+            async def attempt(meant: Operation) -> TransactionReceipt | Simulation:
+                if dry_run:
+                    return await ledger.simulate(meant, co_authors=[a.name for a in authors[1:]])
+                return await ledger.submit(meant, authors=authors)
 
-        async def reread(ledger: Ledger, code: str | None) -> Operation | None:
-            """Returns the operation that the user meant, if the model shows that it is another."""
-            if code != Code.MODEL_VIOLATION:
-                return None
-            meant = build(**await fitted_to_model(ledger, arguments))
-            return None if meant == operation else meant
+            warnings.extend(await _unknown_member_warnings(ledger, operation))
+            return await as_meant(ledger, arguments, lambda meant: attempt(build(**meant)))
 
         print_result(connection.run(send), warnings, as_json=as_json)
 
     return submit
+
+
+def value_argument(name: str, default: str | None = None) -> Callable[[Command], Command]:
+    """Adds a last argument VALUE. Its command needs NEGATIVE_VALUES, or -4.5 would be an option."""
+
+    def check(ctx: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:
+        if text is not None and text.startswith("-") and isinstance(sample_value(text), str):
+            options = [option for each in ctx.command.params for option in each.opts]
+            raise click.NoSuchOption(text, possibilities=get_close_matches(text, options, n=1))
+        return text
+
+    return click.argument(name, required=False, default=default, callback=check, metavar="[VALUE]")
 
 
 def print_result(
@@ -296,4 +295,10 @@ def migrate(
             dry_run=dry_run,
         )
 
-    print_result(connection.run(send), [], as_json=as_json)
+    try:
+        print_result(connection.run(send), [], as_json=as_json)
+    except DoesNotFit as error:
+        if not as_json:
+            raise
+        click.echo(json.dumps({**error_json(error), "misfits": to_json(error.misfits)}), err=True)
+        raise click.exceptions.Exit(1) from error

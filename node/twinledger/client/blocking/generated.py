@@ -497,12 +497,16 @@ class SyncModels:
         self._async = wrapped
         self._thread = thread
 
-    def add(self, *documents: Document, timeout_seconds: Seconds | None = None) -> AddedModels:
+    def add(
+        self, *documents: Document, dry_run: bool = False, timeout_seconds: Seconds | None = None
+    ) -> AddedModels:
         """Registers the models of DTDL documents, in any order, in as few transactions as possible.
 
         See `Models.add`.
         """
-        return self._thread.run(self._async.add(*documents, timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.add(*documents, dry_run=dry_run, timeout_seconds=timeout_seconds)
+        )
 
     def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
         """Returns a model without what it inherits, and who registered it.

@@ -40,7 +40,8 @@ MODELS: dict[Code, Entry] = {
     ),
     Code.MODEL_VIOLATION: Entry(
         "This does not fit the twin's model",
-        "Write what the model allows, or move the twin to a model that allows this.",
+        f"Write what the model allows, which {Step.SHOW_MODEL} lists, or move the twin"
+        " to a model that allows this.",
         INVALID,
     ),
     Code.MODEL_UNRELATED: Entry(

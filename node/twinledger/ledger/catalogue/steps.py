@@ -37,6 +37,7 @@ class Step(Enum):
     LIST_IDENTITIES = "identity list --profile PROFILE"
     EXPLAIN_ACCESS = "access explain IDENTITY TWIN --profile PROFILE"
     LIST_MODELS = "model list --profile PROFILE"
+    SHOW_MODEL = "model show MODEL --profile PROFILE"
 
     ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"
     PROVE_TRANSACTION = "tx prove TRANSACTION_ID --out PROOF_FILE --profile PROFILE"
