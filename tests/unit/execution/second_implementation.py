@@ -393,6 +393,11 @@ def parse(message: type[Message], raw: bytes) -> Any:
     return parsed
 
 
+def items_in(m: Any) -> int:
+    inner = [*m.list_value.items, *[entry.value for entry in m.map_value.entries]]
+    return len(inner) + sum(map(items_in, inner))
+
+
 def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]:
     """Returns a well-formed transaction, its body and its work."""
     need(len(raw) <= limits["max_transaction_bytes"])
@@ -421,12 +426,12 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
         work += 100 * (kind == "create_twin" and m.model.startswith("dtmi:"))
         if kind == "register_model":
             work += 600 * (len(m.model.extends) + sum(bool(c.component) for c in m.model.contents))
-            work += len(encode(definition_of(m.model))) // 4
+            work += 2 * len(m.model.SerializeToString())
         if kind == "migrate_twin":
             work += 300 * n + sum(50 + 5 * key.count("/") for key in m.properties)
             work += 100 * len(m.relationships) + m.value_bytes
         for change in getattr(m, "changes", ()):
-            work += 10 + n * (5 * len(change.path.split("/")) + 10)
+            work += 10 + n * (5 * len(change.path.split("/")) + 10) + 4 * items_in(change.set)
         for batch in m.batches if kind == "record" else ():
             work += 500 + n * (10 + 5 * len(batch.series.split("/")))
             work += 2 * len(batch.doubles) + 6 * len(batch.ints)
@@ -622,7 +627,6 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
         all(change.HasField("set") for change in m.changes) and are_changes(m.changes, limits)
     ),
     "update_twin": lambda m, limits: m.changes and are_changes(m.changes, limits),
-    "register_model": lambda m, _: own_lines(m.model),
     "migrate_twin": is_migration,
     "relate": lambda m, _: matches(RELATIONSHIP, m.name),
     "unrelate": lambda m, _: matches(RELATIONSHIP, m.name),
@@ -1755,6 +1759,7 @@ class Transaction:
 
     def register_model(self, m: Any) -> Event:
         model, member = m.model, self.authors[0].member
+        need(own_lines(model))
         need(self.speaks(member, 1, 2) and f"model/{model.id}" not in self.state)
         parts = model.id.split(";")[0].split(":")
         grants = self.agreed.get("namespaces", {})

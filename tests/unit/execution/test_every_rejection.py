@@ -39,7 +39,7 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins.models.build import model
+from tests.unit.twins.models.build import enum, model, prop
 from tests.unit.twins.operations.test_parsing import BAD as BAD_OPERATIONS
 from twinledger.client.operations import (
     admit_identity,
@@ -124,6 +124,8 @@ OPERATIONS: dict[Code, Operation] = {
     Code.MEMBER_NOT_FOUND: transfer("pump", "ghost"),
     Code.ALREADY_OWNER: transfer("pump", "utility"),
     Code.NAMESPACE_DENIED: register_model(model("dtmi:maker:Empty;1")),
+    Code.MODEL_INVALID: register_model(model("")),
+    Code.MODEL_TOO_LARGE: register_model(model("dtmi:utility:B;1", prop("x", enum("x" * 40_000)))),
     Code.MODEL_EXISTS: register_model(model("dtmi:utility:Empty;1")),
     Code.MODEL_NOT_FOUND: create("new", model="dtmi:utility:Ghost;1"),
     Code.MODEL_VIOLATION: create("new", set_("x", 1), model="dtmi:utility:Empty;1"),

@@ -27,11 +27,14 @@ from tests.unit.ledger.wire import (
 )
 from tests.unit.twins.models.build import array, enum, map_of, model, prop, relationship
 from twinledger.client.operations import answer_command, register_model, send_command
+from twinledger.execution.transaction import parse
+from twinledger.execution.work import work_of
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission, upwards
 from twinledger.twins.policy import Policy
+from twinledger.v1.model_pb2 import ComplexSchema
 from twinledger.v1.operation_pb2 import Operation
 
 SIZE = 100
@@ -152,6 +155,35 @@ def test_refusing_a_large_value_costs_no_more_than_refusing_a_small_one():
         return steps(lambda: chain.execute(payload))
 
     assert count("large") == count("small")
+
+
+def test_a_model_is_not_read_before_its_authors_are_checked():
+    chain = Chain()
+
+    def count(schemas: int) -> int:
+        message = model("dtmi:utility:A;1")
+        message.schemas.extend([ComplexSchema(enum={})] * schemas)
+        payload = chain.payload(chain.sign(register_model(message), by=[signer("no/body")]))
+        return steps(lambda: chain.execute(payload))
+
+    few = count(10)
+    assert count(1_000) < 1.1 * few
+
+
+def test_checking_a_long_list_takes_few_more_steps_for_its_work_than_plain_updates():
+    chain, lists = Chain(), model("dtmi:utility:A;1", prop("x", array(array(enum(*range(999))))))
+    assert chain.submit(
+        register_model(lists), create("pump", model=lists.id), create("t")
+    ).committed
+
+    def steps_for_work(*operations: Operation) -> float:
+        raw = chain.sign(*operations)
+        assert not chain.execute(chain.payload(raw)).refusals
+        work = work_of(parse(raw, DEFAULT_LIMITS))
+        return steps(lambda: chain.execute(chain.payload(raw))) / work
+
+    plain = steps_for_work(*[update("t", set_("x", 1))] * 50)
+    assert steps_for_work(update("pump", set_("x", [[7] * 1_000]))) < 3 * plain
 
 
 def test_a_migration_does_not_decode_more_than_it_declared():

@@ -42,8 +42,11 @@ _WithChanges = TypeVar(
 
 _CHANGE_WORK: Final = 10
 """The cost of one change of a property."""
+_ITEM_WORK: Final = 4
+"""The cost of each item of a list or map. It may have to be looked up in a largest model."""
 _MODEL_WORK: Final = 100
 """The cost of reading a largest model that is in no cache."""
+_CONTAINERS: Final = (list, dict)
 _SECTIONS: dict[int, Section] = {
     operation_pb2.SECTION_UNSPECIFIED: Section.REPORTED,
     operation_pb2.SECTION_REPORTED: Section.REPORTED,
@@ -357,7 +360,18 @@ def changes_work(operation: Changing, authors: int) -> int:
     work = 0
     for change in operation.changes:
         work += _CHANGE_WORK + rules_work(change.path, authors)
+        if isinstance(change.value, _CONTAINERS):
+            work += _ITEM_WORK * _count_items(change.value)
     return work
+
+
+def _count_items(value: list[CanonicalValue] | dict[str, CanonicalValue]) -> int:
+    """Returns the number of values in a list or map, at any depth."""
+    count = len(value)
+    for item in value.values() if isinstance(value, dict) else value:
+        if item and isinstance(item, _CONTAINERS):
+            count += _count_items(item)
+    return count
 
 
 def _create_work(operation: CreateTwin, authors: int) -> int:

@@ -12,29 +12,31 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins.change import origin_of_write
-from twinledger.twins.models import Definition, compile_model, find_model, read_model
+from twinledger.twins.models import compile_model, find_model, read_model
 from twinledger.twins.models.records import store_model
 from twinledger.twins.operations.guard import require_keeper
 from twinledger.v1 import model_pb2
 
 _NEEDED_MODEL_WORK: Final = 600
 """The cost of merging the table of one parent or component."""
-_BYTES_PER_WORK: Final = 4
-"""A model is slow to read and much larger in the state than on the wire, so its size is work."""
+_BYTE_WORK: Final = 2
+"""The cost of reading a byte of the densest model."""
 
 
-def _read_register(message: model_pb2.RegisterModel, _limits: Limits) -> Definition:
-    return read_model(message.model)
+def _read_register(message: model_pb2.RegisterModel, _limits: Limits) -> model_pb2.Model:
+    """Checks nothing: that is too slow to be done for a transaction that nobody may have signed."""
+    return message.model
 
 
-def register_model(state: StateDraft, definition: Definition, context: Context) -> Event:
+def register_model(state: StateDraft, model: model_pb2.Model, context: Context) -> Event:
     """Registers a model for the first author's member.
 
     Raises:
         LedgerError: ACCESS_DENIED, NAMESPACE_DENIED, MODEL_EXISTS, MODEL_NOT_FOUND, MODEL_INVALID
             or MODEL_TOO_LARGE.
     """
-    require_keeper(context, context.first_member, f"registering {definition.id}")
+    require_keeper(context, context.first_member, "registering a model")
+    definition = read_model(model)
     require_namespaces(context.agreed, context.first_member, [definition.id])
     if find_model(state, definition.id) is not None:
         raise LedgerError(Code.MODEL_EXISTS, definition.id)
@@ -43,8 +45,9 @@ def register_model(state: StateDraft, definition: Definition, context: Context) 
     return Event(EventKind.MODEL_REGISTERED, definition.id, 0)
 
 
-def _model_work(definition: Definition, _authors: int) -> int:
-    return _NEEDED_MODEL_WORK * len(definition.needs) + len(definition.encoded) // _BYTES_PER_WORK
+def _model_work(model: model_pb2.Model, _authors: int) -> int:
+    needed = len(model.extends) + sum([bool(content.component) for content in model.contents])
+    return _NEEDED_MODEL_WORK * needed + _BYTE_WORK * model.ByteSize()
 
 
 KINDS: Final = (

@@ -24,12 +24,10 @@ from tests.unit.ledger.wire import (
     unrelate,
     update,
 )
-from tests.unit.twins.models.build import enum, model, prop
 from twinledger.client.operations import (
     admit_identity,
     answer_command,
     propose,
-    register_model,
     replace_node,
     rotate_key,
     send_command,
@@ -184,11 +182,6 @@ BAD: dict[str, tuple[wire.Operation, Code]] = {
     ),
     "a validity below zero": (admit_identity("a/b", KEY, Role.DEVICE, -1), Code.BAD_VALIDITY),
     "a bad id": (create("a/b"), Code.BAD_TWIN_ID),
-    "no model": (register_model(model("")), Code.MODEL_INVALID),
-    "a huge enum": (
-        register_model(model("dtmi:a:B;1", prop("x", enum("x" * 40_000)))),
-        Code.MODEL_TOO_LARGE,
-    ),
     "a bad model": (create("a", model="\n"), Code.BAD_MODEL),
     "a deletion at birth": (create("a", delete("level")), Code.BAD_CHANGE),
     "an increment at birth": (create("a", increment("level", 1)), Code.BAD_CHANGE),
