@@ -2,18 +2,21 @@
 
     python -m tests.unit.execution.fuzzing FIRST_SEED TRANSACTIONS
 
-Each interpreter comes to the same digest, whatever its hash seed. An exception names its seed.
+Each interpreter comes to the same digest, whatever its hash seed and locale. An exception names its
+seed. Few hostile operations on twins are committed, so the first seeds also make ordinary traffic.
 """
 
 import hashlib
+import locale
 import sys
 from functools import lru_cache
 from typing import Final
 
 import nacl.bindings
 
-from tests.unit.execution.chain import Chain
+from tests.unit.execution.chain import Chain, judged
 from tests.unit.execution.hostile import Hostile, copied, founded
+from tests.unit.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import Execution
 
@@ -23,6 +26,9 @@ MADE: Final = 16
 """Transactions of a block that are made for the state as it is."""
 SPOILT: Final = 24
 """Transactions of a block that are like those but for a byte, most of them signed again."""
+SEEDS_WITH_TRAFFIC: Final = 50
+ROUNDS: Final = 8
+"""Of the traffic of a seed."""
 
 
 def block(chain: Chain, hostile: Hostile) -> bytes:
@@ -42,6 +48,7 @@ def execute(chain: Chain, payload: bytes, kind: EntryKind) -> Execution:
 def main(first_seed: int, transactions: int) -> None:
     """Runs seed after seed until there were so many transactions."""
     first, digest, seed, executed = founded(), hashlib.sha256(), first_seed, 0
+    peopled, events = populated(Chain(MIXED_LIMITS)), set[str]()
     while executed < transactions:
         chain, hostile = copied(first), Hostile(seed)
         try:
@@ -51,14 +58,22 @@ def main(first_seed: int, transactions: int) -> None:
                 if number % 3 == 0:
                     execute(chain, hostile.configuration(chain), EntryKind.CONFIGURATION)
                 digest.update(chain.newest.header_hash)
+            if seed < first_seed + SEEDS_WITH_TRAFFIC:
+                chain = copied(peopled)
+                for payload in mixed_blocks(chain, seed, ROUNDS):
+                    done = execute(chain, payload, EntryKind.BLOCK)
+                    events |= {event.kind for each in judged(done) for event in each.events}
+                digest.update(chain.newest.header_hash)
         except Exception as error:
             error.add_note(f"seed {seed}")
             raise
         seed += 1
     print(f"{executed} transactions of {seed - first_seed} seeds: {digest.hexdigest()}")
+    print("The traffic committed", *sorted(events))
 
 
 if __name__ == "__main__":
+    locale.setlocale(locale.LC_ALL, "")
     # A quarter of the time would go into checking the same join files and key proofs again.
     for name in ("crypto_sign_open", "crypto_core_ed25519_is_valid_point"):
         setattr(nacl.bindings, name, lru_cache(10_000)(getattr(nacl.bindings, name)))

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -21,9 +22,15 @@ from tests.unit.ledger.wire import (
     update,
 )
 from tests.unit.twins.naive import naive_whole_root
+from twinledger.ledger.receipt import EventKind
 from twinledger.v1.operation_pb2 import Operation
 
 ROOT = Path(__file__).resolve().parents[3]
+SURROUNDINGS = (
+    {"PYTHONHASHSEED": "1", "LC_ALL": "C.UTF-8", "TZ": "UTC"},
+    {"PYTHONHASHSEED": "4711", "LC_ALL": "C", "PYTHONUTF8": "0", "TZ": "NPT-5:45"},
+)
+"""The two locales that every machine has; the second makes ASCII the default encoding."""
 
 twin_ids = st.sampled_from(["a", "b", "c"])
 paths = st.sampled_from(["x", "x/y", "x/y/z", "w"])
@@ -83,19 +90,21 @@ def test_a_rejected_transaction_leaves_no_trace_in_the_state(
     [1_000, pytest.param(1_000_000, marks=[pytest.mark.full, pytest.mark.timeout(5_400)])],
     ids=["some", "a million"],
 )
-def test_hostile_transactions_come_to_the_same_headers_under_any_hash_seed(transactions: int):
-    first, second = [fuzzed(transactions, hash_seed) for hash_seed in ("1", "4711")]
+def test_the_same_blocks_have_the_same_headers_under_any_hash_seed_and_locale(transactions: int):
+    first, second = [fuzzed(transactions, each) for each in SURROUNDINGS]
     with first, second:
         results = [run.communicate() for run in (first, second)]
     assert [first.returncode, second.returncode] == [0, 0], results
     assert results[0] == results[1]
+    of_twins = list(takewhile(lambda kind: kind is not EventKind.IDENTITY_ADMITTED, EventKind))
+    assert not {*of_twins, EventKind.PROPOSAL_PASSED} - set(results[0][0].split())
 
 
-def fuzzed(transactions: int, hash_seed: str) -> subprocess.Popen[str]:
+def fuzzed(transactions: int, surroundings: dict[str, str]) -> subprocess.Popen[str]:
     path = os.pathsep.join(str(ROOT / part) for part in ("node", "consensus", "proto", "."))
     return subprocess.Popen(
         [sys.executable, "-m", "tests.unit.execution.fuzzing", "0", str(transactions)],
-        env={**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": path},
+        env={**os.environ, **surroundings, "PYTHONPATH": path},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,

@@ -34,7 +34,7 @@ from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission, upwards
 from twinledger.twins.policy import Policy
-from twinledger.v1.model_pb2 import ComplexSchema
+from twinledger.v1.model_pb2 import ComplexSchema, EnumSchema
 from twinledger.v1.operation_pb2 import Operation
 
 SIZE = 100
@@ -162,7 +162,7 @@ def test_a_model_is_not_read_before_its_authors_are_checked():
 
     def count(schemas: int) -> int:
         message = model("dtmi:utility:A;1")
-        message.schemas.extend([ComplexSchema(enum={})] * schemas)
+        message.schemas.extend([ComplexSchema(enum=EnumSchema())] * schemas)
         payload = chain.payload(chain.sign(register_model(message), by=[signer("no/body")]))
         return steps(lambda: chain.execute(payload))
 

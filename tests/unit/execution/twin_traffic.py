@@ -3,13 +3,16 @@
 Most of them are such as members send, and meet one another's rules, sign-offs and limits.
 """
 
+from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any, Final
 
-from tests.unit.execution.chain import MAKER, SECOND_US, Chain, identities, signer
+from tests.unit.execution.chain import MAKER, SECOND_US, UTILITY, Chain, identities, signer
 from tests.unit.execution.hostile import Hostile, ground, voting
-from tests.unit.ledger.wire import admit, batch, create
+from tests.unit.ledger.wire import admit, batch, create, migrate, record, relate, set_, unrelate
 from tests.unit.twins.content import properties
 from tests.unit.twins.models import build
+from twinledger.client.operations import answer_command, register_model, send_command
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, Limits
 from twinledger.ledger.names import TwinId
@@ -310,11 +313,11 @@ class ModelTraffic(TwinTraffic):
         """A name has one schema in all models, with values for it."""
 
     def transaction(self, chain: Chain) -> bytes:
-        kind = self._one_of(
-            ("register_model", "create_twin", "relate", "record", *["update_twin"] * 4)
-        )
+        others = ("register_model", "create_twin", "relate", "record", "send_command")
+        kind = self._one_of((*others, "answer_command", *["update_twin"] * 4))
         kind = self._mostly(kind, ("relate", "unrelate")) if self._ids(chain) else "register_model"
         by = signer(self._mostly("utility/op", ("utility/dev", "maker/admin")))
+        by = signer("utility/dev") if kind == "answer_command" else by
         return chain.sign(Operation(**{kind: getattr(self, kind)(chain)}), by=[by])
 
     def register_model(self, chain: Chain) -> Fields:
@@ -346,8 +349,8 @@ class ModelTraffic(TwinTraffic):
 
     def record(self, chain: Chain) -> Fields:
         twin_id, path = self._twin_with(chain, "kl")
-        value = self._mostly(self._one_of(self._schemas[path[-1]][1]), VALUES)
-        return {"twin_id": twin_id, "batches": [batch(path, [chain.now_us], [value])]}
+        samples = batch(path, [chain.now_us], [self._value_for(path)])
+        return {"twin_id": twin_id, "batches": [samples]}
 
     def relate(self, chain: Chain) -> Fields:
         (source_id, path), (target_id, _) = (
@@ -357,6 +360,24 @@ class ModelTraffic(TwinTraffic):
         return {"source_id": source_id, "name": path.replace("/", "."), "target_id": target_id}
 
     unrelate = relate
+
+    def send_command(self, chain: Chain) -> Fields:
+        twin_id, path = self._twin_with(chain, "ij")
+        fields = {"twin_id": twin_id, "name": path, "deadline_us": chain.now_us + 9 * SECOND_US}
+        return fields | {"value": to_wire(self._value_for(path))}
+
+    def answer_command(self, chain: Chain) -> Fields:
+        sent = [
+            (twin.twin_id, each.name, each.number)
+            for twin in twins(chain.state, "m")
+            for each in load_list(chain.state, twin.twin_id)
+        ]
+        twin_id, path, number = self._one_of(sent or [(TwinId("t0"), "i", 2)])
+        fields = {"twin_id": twin_id, "name": path, "number": number}
+        return fields | {"result": to_wire(self._value_for(path))}
+
+    def _value_for(self, path: str) -> Any:
+        return self._mostly(self._one_of(self._schemas[path[-1]][1]), VALUES)
 
     def _ids(self, chain: Chain) -> list[str]:
         return [key.decode().removeprefix("model/") for key, _ in chain.state.scan(b"model/")]
@@ -380,6 +401,7 @@ class ModelTraffic(TwinTraffic):
         schema, _ = self._schemas[name]
         usual = build.prop(name, schema, writable=self._one_of((True, False)))
         usual = build.telemetry(name, schema) if name in "kl" else usual
+        usual = build.command(name, schema, schema) if name in "ij" else usual
         return self._mostly(usual, (build.telemetry(name, schema), build.command(name, schema)))
 
     def _schema(self, depth: int) -> tuple[build.Schema, tuple[Any, ...]]:
@@ -459,3 +481,36 @@ class MigrationTraffic(TwinTraffic):
         """Mostly small ints, which fit every version."""
         usual = {"path": self._one_of(("a/b", "d", "e", "f")), "set": to_wire(7)}
         return usual if self._random.random() < 0.6 else super()._change(how)
+
+
+MIXED_LIMITS: Final = replace(LIMITS, max_value_depth=8)
+
+
+def mixed_blocks(chain: Chain, seed: int, rounds: int) -> Iterator[bytes]:
+    """Yields payloads with every operation on twins and models, and a grant of a namespace.
+
+    The chain is `populated`, and must keep each block before the next is made.
+    """
+    grant = governance_pb2.GrantNamespaces(namespaces=["dtmi:utility:M0"], member="maker")
+    propose = Operation(
+        propose=governance_pb2.Propose(ground=ground(chain), grant_namespaces=grant)
+    )
+    yield chain.payload(chain.sign(propose), chain.sign(*map(register_model, VERSIONS)))
+    yield chain.payload(chain.sign(voting(chain, 1, approve=True), by=[MAKER]))
+    yield chain.payload(chain.sign(*_life_of_a_twin(chain), by=[UTILITY, signer("utility/dev")]))
+    migrations, models = MigrationTraffic(seed), ModelTraffic(seed)
+    for _ in range(rounds):
+        yield migrations.block(chain, 5)
+        yield chain.payload(*[models.transaction(chain) for _ in range(5)])
+
+
+def _life_of_a_twin(chain: Chain) -> Iterator[Operation]:
+    """What no seed may lack. The sum of the samples depends on how they are added."""
+    yield create("s", set_("a/b", 1))
+    yield record("s", batch("x", [chain.now_us] * 10, [0.1] * 10))
+    yield send_command("s", "go", 1, deadline=chain.now_us + 1)
+    yield answer_command("s", "go", 3, "gone")
+    yield relate("s", "in", "s")
+    listed: Fields = {"properties": ["reported/a/b"], "relationships": ["in/s"], "value_bytes": 9}
+    yield migrate("s", VERSIONS[2].id, **listed)
+    yield from (relate("s", "feeds", "s"), unrelate("s", "feeds", "s"))

@@ -1,0 +1,84 @@
+"""A node that joins by a snapshot of all that twins and models can hold goes on like the others."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from scripts.benchmark.chain import NODE, Chain
+from tests.unit.execution import chain as memory
+from tests.unit.execution.fuzzing import execute
+from tests.unit.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
+from tests.unit.snapshots.conftest import snapshot_of
+from twinledger.consensus import EntryKind
+from twinledger.execution.results import Execution
+from twinledger.ledger.errors import Code
+from twinledger.ledger.receipt import EventKind
+from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.snapshots.files import SnapshotFolder
+from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
+from twinledger.twins.state_kinds import TABLE, kind_of
+
+NOT_OF_TWINS = (b"config", b"protocol", b"recovery", b"evidence", b"endorse", b"own", b"dead")
+"""The kinds that only changes of the consortium write."""
+
+
+class Logged(memory.Chain):
+    """A chain in memory that remembers its payloads and headers."""
+
+    def __init__(self) -> None:
+        super().__init__(MIXED_LIMITS)
+        self.entries: list[tuple[EntryKind, bytes]] = []
+        self.blocks: list[Execution] = []
+
+    def execute(
+        self, payload: bytes, term: int = 1, kind: EntryKind = EntryKind.BLOCK
+    ) -> Execution:
+        self.entries.append((kind, payload))
+        self.blocks.append(super().execute(payload, term, kind))
+        return self.blocks[-1]
+
+
+def joined_by_snapshot(path: Path, other: Chain) -> Chain:
+    files = snapshot_of(other)
+    DataFolder.create(path, other.genesis.raw, NODE, reserve_bytes=1 << 20)
+    shutil.copytree(files.path, path / "snapshots" / files.path.name)
+    own = SnapshotFolder(path / "snapshots").newest()
+    assert own is not None
+    prepare_switch(path, other.genesis.raw, own, check_room=None)
+    commit_switch(path, own)
+    return Chain.open(path)
+
+
+def tallies(chain: Chain) -> list[tuple[bytes, bytes]]:
+    return list(chain.stores.chain.view.scan(b"k", b"l"))
+
+
+@pytest.mark.parametrize(
+    "seeds", [range(1), pytest.param(range(1, 15), marks=pytest.mark.full)], ids=["some", "many"]
+)
+def test_it_has_the_same_tallies_and_headers_and_passes_an_audit(tmp_path: Path, seeds: range):
+    kinds, events = set[bytes](), set[str]()
+    for seed in seeds:
+        logged, first, second = Logged(), tmp_path / f"a{seed}", tmp_path / f"b{seed}"
+        for payload in mixed_blocks(populated(logged), seed, 40):
+            execute(logged, payload, EntryKind.BLOCK)
+        cut = len(logged.entries) - 30
+        DataFolder.create(first, logged.genesis.raw, NODE, reserve_bytes=1 << 20)
+        original = Chain.open(first)
+        original.begin()
+        for done in original.extend(logged.entries[:cut]):
+            events |= {event.kind for each in memory.judged(done) for event in each.events}
+        kinds |= {kind_of(key, Code.INTERNAL).prefix for key, _ in original.stores.chain.scan(b"")}
+        joined = joined_by_snapshot(second, original)
+        assert tallies(joined) == tallies(original), f"seed {seed}"
+        headers = [done.header for done in joined.extend(logged.entries[cut:])]
+        assert headers == [done.header for done in logged.blocks[cut:]], f"seed {seed}"
+        for chain, path in ((original, first), (joined, second)):
+            chain.close()
+            report = audit_folder(path)
+            assert report.sound, (seed, report.findings.listed[:5])
+    absent = {kind.prefix for kind in TABLE.kinds} - kinds
+    assert not [prefix for prefix in absent if not prefix.startswith(NOT_OF_TWINS)]
+    assert {EventKind.TWIN_MIGRATED, EventKind.COMMAND_ANSWERED, EventKind.RELATED} <= events
