@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 from click.testing import CliRunner, Result
@@ -34,6 +35,8 @@ from twinledger.client import (
 from twinledger.client import operations as op
 from twinledger.client.migrating import Migration
 from twinledger.ledger.limits import Limits
+from twinledger.node.calls import readers
+from twinledger.node.services import simulating
 from twinledger.twins.totals import HOUR_US
 
 OPERATOR = "utility/operator"
@@ -89,6 +92,20 @@ def error_of(ledger: SyncLedger, *operations: Operation) -> str:
     with pytest.raises(LedgerError) as raised:
         ledger.simulate(*operations)
     return raised.value.summary
+
+
+@pytest.mark.parametrize("part", ["_prepared", "_twins"], ids=["executing", "rendering"])
+def test_a_simulation_that_takes_too_long_is_ended(world: World, part: str) -> None:
+    original = getattr(simulating, part)
+
+    def use_up_the_time(*arguments: object) -> object:
+        result = original(*arguments)
+        readers.take_at_most(-1)
+        return result
+
+    with patch.object(simulating, part, use_up_the_time), refused(Code.ANSWER_TOO_LARGE):
+        world.admin.simulate(hide("duct"))
+    assert world.admin.simulate(hide("duct")).receipt.committed
 
 
 def test_a_simulation_foretells_the_transaction_and_changes_nothing(world: World) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from itertools import compress, count, groupby, pairwise
 from operator import gt
-from typing import Annotated, Any, Final, TypeAlias
+from typing import Annotated, Any, ClassVar, Final, TypeAlias
 
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import READ_LATER, Time
@@ -92,7 +92,7 @@ class Samples:
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Samples) and [*self] == [*other]
 
-    __hash__ = None  # type: ignore[assignment]
+    __hash__: ClassVar[None] = None  # type: ignore[assignment]
 
     def __repr__(self) -> str:
         return f"<Samples: {len(self):,}>"
