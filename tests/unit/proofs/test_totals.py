@@ -14,9 +14,10 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building.reads import state_claim
+from twinledger.proofs.checking.totals import check_samples
 from twinledger.proofs.claims import Claim, StateClaim
 from twinledger.proofs.verify import verify
-from twinledger.twins.range_totals import covering_keys
+from twinledger.twins.range_totals import Totals, combined, covering_keys
 from twinledger.twins.totals import HOUR_US
 
 HOURS = 24 * 100
@@ -82,6 +83,31 @@ def test_both_verifiers_find_the_totals_of_the_samples_in_a_range(seed: int):
 )
 def test_true_values_that_are_not_one_whole_range_are_refused(keys: list[str]):
     assert verdicts(claim_of(*keys)) == {"PROOF_STATE"}
+
+
+def test_an_empty_month_of_another_twin_cannot_stand_in_a_range():
+    keys = [b"totals/pump/flow/1970-01", b"totals/tank/flow/1970-02"]
+    assert verdicts(state_claim(world().builder(), keys)) == {"PROOF_STATE"}
+
+
+def test_periods_add_up_although_they_were_filled_backwards_and_not_only_with_numbers():
+    early = Totals(0, 1, 3, 1, 0, 0, 0.0, first_version=5, last_version=9)
+    late = Totals(1, 2, 1, 1, 6, 6, 6.0, first_version=2, last_version=2)
+    whole = combined([early, late])
+    assert whole == Totals(0, 2, 4, 2, 0, 6, 6.0, first_version=2, last_version=9)
+    assert whole.mean == 3.0
+
+
+def test_a_file_must_have_every_hour_of_the_range_and_may_go_on_at_its_end():
+    time_us, value = SAMPLES[0]
+    from_us = time_us - time_us % HOUR_US
+    keys = covering_keys("pump", "flow", from_us - HOUR_US, from_us + HOUR_US, hourly=True)
+    claim = state_claim(world().builder(), [key.encode() for key in keys])
+    assert check_samples(claim, [time_us, from_us + HOUR_US], [value, 1]) == 1
+    with refused(Code.SAMPLES_DIFFER, "1 sample is missing"):
+        check_samples(claim, [], [])
+    with refused(Code.SAMPLES_DIFFER, "1 sample is too many"):
+        check_samples(claim, [from_us - HOUR_US, time_us], [1, value])
 
 
 def test_a_period_with_samples_cannot_pass_for_an_empty_one():

@@ -49,18 +49,20 @@ def shape(name: str, coordinates: Any, **more: Any) -> Any:
 
 
 RING = [[0.0, 0.0], [1.0, 0.0], [1.0, 1.0], [0.0, 0.0]]
+LONG = (1, 3, 5, 7, 8, 10, 12)
 VALUES: list[tuple[Schema, list[Any], list[Any]]] = [
     ("boolean", [False], [0, "true"]),
     ("integer", [-(2**31), 0, 2**31 - 1], [2**31, -(2**31) - 1, 1.0, True]),
     ("long", [2**63 - 1], [1.0, True, Timestamp(1)]),
     ("double", [0.0, 1e308], ["1", True, 2**53 + 1]),
-    ("float", [0.1, -3.4028235e38], [3.5e38]),
+    ("float", [0.1, -3.4028235e38], [3.5e38, -3.5e38]),
     ("string", ["", "é"], [b"", 1]),
     (
         "date",
         ["2024-02-29", "2000-02-29"],
         ["1900-02-29", "2026-04-31", "\uff12026-01-01", "20260101"],
     ),
+    ("date", [f"2026-{m:02}-31" for m in LONG], [f"2026-{m:02}-31" for m in (2, 4, 6, 9, 11)]),
     ("time", ["23:59:60", "08:30:00.25+01:00"], ["24:00:00", "08:30", "08:30:00\n"]),
     ("dateTime", [Timestamp(0), "2026-11-22T08:30:00Z"], [0, "2026-11-22T08:30:00", "2026-11-22"]),
     ("duration", ["P1Y2M3DT4H5M6.5S", "-PT1S", "P2W"], ["P", "PT", "P1DT", "P1S", 5]),
@@ -69,6 +71,7 @@ VALUES: list[tuple[Schema, list[Any], list[Any]]] = [
     ("lineString", [shape("LineString", RING[:2])], [shape("LineString", RING[:1])]),
     ("multiLineString", [shape("MultiLineString", [RING])], [shape("MultiLineString", RING)]),
     ("polygon", [shape("Polygon", [RING])], [shape("Polygon", [[*RING, [5, 5]]])]),
+    ("polygon", [], [shape("Polygon", [ring]) for ring in ([*RING, [0, 5]], [*RING[:2], RING[0]])]),
     ("multiPolygon", [shape("MultiPolygon", [[RING]])], [shape("MultiPolygon", [], bbox=[1])]),
     (enum(1, -2), [1, -2], [2, 1.0, True, "1"]),
     (enum("", 'a "b"\n', "é"), ["", 'a "b"\n', "é"], ["a", "%c3%a9", 0]),

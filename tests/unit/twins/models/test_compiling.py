@@ -94,6 +94,7 @@ CLASHES = {
     ],
     "DTDL 2 cannot use": [model(A), model(B, extends=[A], dtdl_version=2)],
     "more than 10 levels": CHAIN,
+    "it is more than 10": [*CHAIN[:-1], model(A), model(B, extends=[CHAIN[-2].id, A])],
     "the same short hash": [model(FIRST), model(SECOND, extends=[FIRST])],
 }
 

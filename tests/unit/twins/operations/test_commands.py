@@ -103,6 +103,11 @@ def test_a_deadline_lies_within_the_next_day(chain: Chain, ahead_us: int, outcom
     assert chain.outcome(send_command("pump", "x", deadline=chain.now_us + ahead_us)) == outcome
 
 
+def test_a_value_may_have_8_kib(chain: Chain):
+    fitting, longer = (request(chain, "x" * length) for length in (8_192 - 5, 8_192 - 4))
+    assert (chain.outcome(fitting), chain.outcome(longer)) == ("COMMITTED", "BAD_COMMAND")
+
+
 def test_a_request_is_answered_once_and_before_its_deadline(chain: Chain):
     first, second = sent(chain, request(chain)), sent(chain, request(chain))
     chain.append(time_us=chain.now_us + SECOND_US - 1)

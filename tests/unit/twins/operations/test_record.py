@@ -1,5 +1,6 @@
 """Recording samples: the series, its totals, and every refusal."""
 
+import hashlib
 import math
 from dataclasses import replace
 from typing import Any
@@ -9,7 +10,8 @@ import pytest
 from tests.unit.execution.chain import MAKER, SECOND_US, START_US, Chain, MemoryState, signer
 from tests.unit.ledger.wire import admit, batch, create, put_rule, record, retire
 from tests.unit.twins import content
-from tests.unit.twins.models.build import enum, model, prop, telemetry
+from tests.unit.twins.models.build import array, enum, model, prop, telemetry
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS
 from twinledger.ledger.names import TwinId
@@ -74,6 +76,12 @@ def test_ints_after_a_double_are_doubles_unless_none_equals_them():
     stored = (series(chain).value, totals(chain, HOUR).min, totals(chain, HOUR).max)
     assert repr(stored) == repr((-5.0, -5.0, 2**53 + 1))
     assert repr(series(recorded(batch("t", [1], [5]))).value) == "5"
+    assert repr(series(recorded(batch("t", [1], [4]), batch("t", [2], [5]))).value) == "5"
+
+
+def test_of_equal_extremes_the_one_recorded_first_stays():
+    hour = totals(recorded(batch("t", [1], [5]), batch("t", [2], [5.0])), HOUR)
+    assert repr((hour.min, hour.max)) == "(5, 5)"
 
 
 def test_values_that_are_no_numbers_are_only_counted():
@@ -94,11 +102,16 @@ REFUSED: dict[str, tuple[Any, str]] = {
     "more times than values": (batch("t", [1, 2], [1.0]), "BAD_BATCH"),
     "two columns": (Batch(series="t", times_us=[1], doubles=[1], ints=[1]), "BAD_BATCH"),
     "a number among values": (Batch(series="t", times_us=[1], values=[to_wire(1)]), "BAD_BATCH"),
+    "a double among values": (Batch(series="t", times_us=[1], values=[to_wire(1.5)]), "BAD_BATCH"),
     "falling times": (batch("t", [1, 3, 2], [1, 2, 3]), "BAD_BATCH"),
     "across an hour": (batch("t", [HOUR_US - 1, HOUR_US], [1, 2]), "BAD_BATCH"),
     "before 1970": (batch("t", [-1], [1]), "BAD_SAMPLE_TIME"),
     "beyond the calendar": (batch("t", [2**63 - 1], [1]), "BAD_SAMPLE_TIME"),
     "in the future": (batch("t", [START_US + 600 * SECOND_US + 1], [1]), "BAD_SAMPLE_TIME"),
+    "ending in the future": (
+        batch("t", [START_US + 600 * SECOND_US, START_US + 600 * SECOND_US + 1], [1, 2]),
+        "BAD_SAMPLE_TIME",
+    ),
     "infinite": (batch("t", [1, 2], [1.0, -math.inf]), "NOT_FINITE"),
     "not a number": (batch("t", [1, 2], [1.0, math.nan]), "NOT_FINITE"),
     "too great for sums": (batch("t", [1, 2], [1.0, -1.1e280]), "SAMPLE_TOO_LARGE"),
@@ -137,8 +150,9 @@ def test_the_owners_devices_may_record_and_others_only_where_a_rule_lets_them():
 
 
 def test_a_twin_at_its_limit_of_series_still_takes_samples_for_those_it_has():
-    chain = recorded(batch("a", [1], [1]), batch("b", [1], [1]))
+    chain = recorded(batch("a", [1], [1]))
     chain.limit(replace(DEFAULT_LIMITS, max_properties=2))
+    assert chain.submit(record("pump", batch("b", [1], [1]))).committed
     assert chain.outcome(record("pump", batch("c", [1], [1]))) == "TOO_MANY_SERIES"
     chain.limit(replace(DEFAULT_LIMITS, max_properties=1))
     assert chain.submit(record("pump", batch("b", [2], [1]))).committed
@@ -148,6 +162,7 @@ def modelled() -> Chain:
     contents = (
         telemetry("t", "double"),
         telemetry("n", "integer"),
+        telemetry("wave", array("double")),
         telemetry("s", enum("on", "off")),
     )
     chain, pump = Chain(), model("dtmi:utility:Pump;1", *contents, prop("flow", "double"))
@@ -160,6 +175,23 @@ def test_ints_for_a_models_double_are_doubles():
     chain = modelled()
     assert chain.submit(record("pump", batch("t", [1, 2], [5, 6]))).committed
     assert repr((totals(chain, HOUR).min, series(chain).value)) == "(5.0, 6.0)"
+
+
+@pytest.mark.parametrize(("signed", "hashed"), [(5, 5.0), (2**53 + 1, 2**53 + 1), (True, True)])
+def test_a_digest_has_a_double_only_for_an_int_that_equals_it(signed: Any, hashed: Any):
+    assert totals(recorded(batch("t", [7], [signed])), HOUR).digest == digest_of(7, hashed)
+
+
+def test_a_digest_is_over_the_signed_value_and_not_what_the_model_makes_of_it():
+    chain = modelled()
+    assert chain.submit(record("pump", batch("wave", [7], [[5]]))).committed
+    hour = PeriodRecord.decode(chain.state.leaves[f"totals/pump/wave/{HOUR}".encode()])
+    assert (repr(series(chain).value), hour.digest) == ("[5.0]", digest_of(7, [5]))
+
+
+def digest_of(time_us: int, value: Any) -> bytes:
+    sample = time_us.to_bytes(8, "big") + encode(value)
+    return hashlib.sha256(b"twinledger/v1/sample\0" + bytes(32) + sample).digest()
 
 
 @pytest.mark.parametrize(
