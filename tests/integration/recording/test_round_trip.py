@@ -14,6 +14,7 @@ from click.testing import CliRunner, Result
 from tests.integration.lying_node import LyingNode, honest, nothing, trusting
 from tests.integration.single_node import SingleNode
 from tests.integration.test_lying_node import METHODS
+from tests.integration.test_totals import READINGS
 from tests.unit.client.fake_node import Refusal
 from twinledger.cli.root import root
 from twinledger.client import (
@@ -176,6 +177,16 @@ def test_an_interrupted_import_is_resumed_and_comes_back_exactly(world: World, c
     printed = world.run("samples", "machine", f"log-{count}").stdout
     assert printed.replace("T", " ").replace("Z", "").splitlines()[1:] == lines
     assert world.run(*record, text=printed).stdout.startswith(f"Skipped {count} samples")
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not READINGS.exists(), reason="the machine's readings are not at hand")
+def test_the_file_of_a_real_machine_comes_back_exactly_and_in_order(world: World) -> None:
+    recorded = world.run("record", "machine", "temperature", "--csv", str(READINGS))
+    assert "Recorded 22695 samples" in recorded.stdout
+    printed = world.run("samples", "machine", "temperature").stdout
+    lines = printed.replace("T", " ").replace("Z", "").splitlines()
+    assert lines[1:] == READINGS.read_text().splitlines()[1:]
 
 
 def test_one_value_is_dated_now_and_fills_one_line_of_the_history(world: World) -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from tests.unit.dtdl.corpus import needs_ontologies, ontology
 from tests.unit.execution.chain import START_US, Chain, member, signer
+from tests.unit.ledger.wire import batch, record
 from twinledger.client import operations as op
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.dtdl.parser import parse
@@ -122,6 +123,23 @@ def test_a_twin_of_each_interface_is_refused_when_any_one_value_is_wrong(
         assert ledger.outcomes([*wrong, right]) == expected, model_id
         refused += len(wrong)
     assert refused > 500 // step
+
+
+@pytest.mark.full
+def test_a_series_of_an_interface_takes_only_samples_that_fit() -> None:
+    outcomes = []
+    for ledger in map(registered, SIZES):
+        for index, model_id in enumerate(ledger.models):
+            for path, model, content in ledger.contents(model_id):
+                if content.HasField("telemetry"):
+                    twin = f"twin-{index}-{len(outcomes)}"
+                    right, wrong, *_ = (
+                        record(twin, batch(path, [1], [value]))
+                        for value in values_of(model, content.telemetry.schema)
+                    )
+                    created = op.create_twin(twin, model=model_id)
+                    outcomes.append(tuple(ledger.outcomes([created, wrong, right])))
+    assert set(outcomes) == {("COMMITTED", "MODEL_VIOLATION", "COMMITTED")}
 
 
 @pytest.mark.full
