@@ -4,8 +4,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 
-from tests.unit.ledger.wire import create, increment, relate, set_, update
+from tests.unit.ledger.wire import batch, create, increment, record, relate, set_, update
 from tests.unit.proofs.world import World
+from tests.unit.twins.models.build import model, prop, telemetry
+from twinledger.client.operations import register_model
 from twinledger.execution.transaction import parse
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building.builder import Builder
@@ -20,8 +22,10 @@ from twinledger.proofs.building.reads import (
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
+from twinledger.twins.totals import HOUR_US
 
 PUMP, TANK = TwinId("pump-7"), TwinId("tank-1")
+MODEL = model("dtmi:utility:Pump;1", prop("flow", "double"), telemetry("heat", "double"))
 
 
 def everything(_height: int, _index: int) -> bool:
@@ -56,7 +60,11 @@ def world() -> World:
     chain = ledger
     chain.append(chain.sign(update("tank-1", set_("level", 5.0))))
     chain.append()
-    chain.append(chain.sign(create("pump-8", set_("flow", 1.0))))
+    samples = record(
+        "pump-8", batch("heat", [1, 2], [20.5, -3.0]), batch("heat", [2 * HOUR_US], [7])
+    )
+    pump = create("pump-8", set_("flow", 1.0), model=MODEL.id)
+    chain.append(chain.sign(register_model(MODEL), pump, samples))
     chain.disqualify("regulator", "regulator-1")
     chain.replace_voter("regulator", "regulator-2")
     chain.append()
@@ -123,6 +131,13 @@ def cases() -> tuple[Case, ...]:
         "empty block": block_claim(builder, 8),
         "state": state_claim(builder, [b"consortium", b"protocol", b"twin/tank-1"]),
         "old state": state_claim(builder, [b"identity/maker/admin", b"policy/pump-7"], 4),
+        "state of totals": state_claim(
+            builder, [b"totals/pump-8/heat/1970-01-01T0%d" % h for h in range(3)]
+        ),
+        "property of a series": builder.property_claim(TwinId("pump-8"), b"telemetry/heat"),
+        "state of a model": state_claim(
+            builder, [f"{top}/{MODEL.id}".encode() for top in ("compiled", "model")]
+        ),
         "parts": parts_claim(
             builder, {PUMP: [b"reported/flow", b"relationship/feeds/tank-1"], TANK: []}
         ),

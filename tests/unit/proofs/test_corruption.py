@@ -24,6 +24,7 @@ from twinledger.proofs.claims import (
     BlockClaim,
     BlockOutcomes,
     Claim,
+    HistoryClaim,
     LeafProof,
     PartsClaim,
     PropertyClaim,
@@ -120,6 +121,10 @@ def is_another_truth(case: Case, raw: bytes) -> bool:
         return absent and replace(before, claim=replace(before.claim, key=claim.key)) == after
     if replace(before, claim=claim) != after:
         return False
+    if isinstance(claim, HistoryClaim) and isinstance(before.claim, HistoryClaim):
+        disclosed = before.claim.transactions  # a history may withhold any of them, and says so
+        fewer = tuple(each for each in disclosed if each in claim.transactions)
+        return claim == replace(before.claim, transactions=fewer)
     return is_true_in_part(claim, case.world)
 
 
