@@ -127,7 +127,7 @@ def test_a_twin_of_each_interface_is_refused_when_any_one_value_is_wrong(
 
 @pytest.mark.full
 def test_a_series_of_an_interface_takes_only_samples_that_fit() -> None:
-    outcomes = []
+    outcomes: list[tuple[str, ...]] = []
     for ledger in map(registered, SIZES):
         for index, model_id in enumerate(ledger.models):
             for path, model, content in ledger.contents(model_id):
