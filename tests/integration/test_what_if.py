@@ -96,7 +96,8 @@ def error_of(ledger: SyncLedger, *operations: Operation) -> str:
 
 @pytest.mark.parametrize("part", ["_prepared", "_twins"], ids=["executing", "rendering"])
 def test_a_simulation_that_takes_too_long_is_ended(world: World, part: str) -> None:
-    original = getattr(simulating, part)
+    original, twin_id = getattr(simulating, part), f"slow{part}"
+    world.admin.twins.create(twin_id, set={"flow": 1})
 
     def use_up_the_time(*arguments: object) -> object:
         result = original(*arguments)
@@ -104,8 +105,8 @@ def test_a_simulation_that_takes_too_long_is_ended(world: World, part: str) -> N
         return result
 
     with patch.object(simulating, part, use_up_the_time), refused(Code.ANSWER_TOO_LARGE):
-        world.admin.simulate(hide("duct"))
-    assert world.admin.simulate(hide("duct")).receipt.committed
+        world.admin.simulate(hide(twin_id))
+    assert world.admin.simulate(hide(twin_id)).receipt.committed
 
 
 def test_a_simulation_foretells_the_transaction_and_changes_nothing(world: World) -> None:
