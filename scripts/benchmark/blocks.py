@@ -227,6 +227,13 @@ def _extend(model_id: str, *parents: str) -> Operation:
     return op.register_model(Model(id=model_id, dtdl_version=3, extends=parents))
 
 
+def _densest(model_id: str) -> Operation:
+    model = Model(id=model_id, dtdl_version=3)
+    for _ in range(10_000):
+        model.schemas.add(enum={})
+    return op.register_model(model)
+
+
 def _set_typed(number: int, path: str, value: Any) -> Operation:
     return op.update_twin(_typed(number), set={path: value})
 
@@ -237,6 +244,7 @@ MODELS: Final = (
         "register a model of many parents",
         lambda n: [_extend(f"dtmi:utility:B{n};1", *[_model_id(n * 15 + k) for k in range(15)])],
     ),
+    Attack("register a model of empty schemas", lambda n: [_densest(f"dtmi:utility:C{n};1")]),
     Attack("create with a model", _many(lambda n: op.create_twin(f"n{n}", model=_model_id(n)))),
     Attack("update with a model", _many(lambda n: _set_typed(n, "flow", n))),
     Attack(
