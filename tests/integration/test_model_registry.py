@@ -184,10 +184,10 @@ def test_an_operator_registers_and_reads_although_absences_are_not_proven_to_it(
 def test_a_page_of_models_is_bounded_in_number_and_in_bytes(world: World, ledger: SyncLedger):
     large = [model(f"dtmi:utility:large:M{number};1", prop("x", "long")) for number in range(7)]
     for each in large:
-        each.labels.description.add(language="en", text="x" * 250_000)
+        each.labels.description.add(language="en", text="x" * 180_000)
         ledger.submit(operations.register_model(each))
     stub, prefix = ConsortiumServiceStub(world.node.channel), "dtmi:utility:large:"
-    for page_size, expected in ((2, 2), (1000, 5)):
+    for page_size, expected in ((2, 2), (1000, 6)):
         page = stub.ListModels(pb.ListModelsRequest(prefix=prefix, page_size=page_size))
         assert (len(page.records), page.next_after_id) == (expected, large[expected - 1].id)
     assert [each.model for each in ledger.models.list(prefix=prefix)] == large
