@@ -1,6 +1,7 @@
 """Every page that has something to type is typed, and keeps its promises; `pages.py` says how."""
 
 import asyncio
+import re
 import time
 from pathlib import Path
 
@@ -115,7 +116,9 @@ def test_bash_completes_a_command_after_the_line_that_the_page_gives(tmp_path: P
 @pytest.mark.parametrize("page", ALL, ids=name_of)
 def test_no_command_is_in_a_code_block_that_the_tests_skip(page: Path) -> None:
     commands = [block for each in ALL for block in typed(each) if block.language == COMMANDS]
-    programs = {line.split()[0] for block in commands for line in block.lines}
+    here_document = re.compile(r"<<'?(\w+)'?\n.*?^\1$", re.DOTALL | re.MULTILINE)
+    scripts = [here_document.sub("", "\n".join(block.lines)) for block in commands]
+    programs = {line.split()[0] for script in scripts for line in script.splitlines()}
     programs |= {"$", "sudo", "pip", "python", "systemctl", "docker"}
     for block in blocks_of(page):
         assert block.language in {COMMANDS, PROGRAM, OUTPUT, *SKIPPED}
