@@ -31,7 +31,7 @@ _RELEVANT: Final = (None, "send_command", "answer_command", "retire_twin", "tran
 
 
 class CommandStatus(StrEnum):
-    """What became of a request."""
+    """The kinds of outcome of a request."""
 
     SENT = "SENT"
     """It is on the ledger, and the call did not wait for more."""
@@ -45,7 +45,7 @@ class CommandStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CommandOutcome:
-    """What became of a request.
+    """The outcome of a request.
 
     Attributes:
         status: Whether it was answered, failed or expired.

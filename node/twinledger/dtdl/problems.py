@@ -1,4 +1,4 @@
-"""What can be wrong with a document: the rules, and the problems that name them."""
+"""The rules that a document can break, and the problems that name them."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -16,7 +16,7 @@ _QUOTE_LENGTH_MAX: Final = 140  # a whole id of an interface
 
 
 class Verdict(StrEnum):
-    """What a problem says about its document."""
+    """The consequence of a problem for its document."""
 
     INVALID = auto()
     INCOMPLETE = auto()

@@ -142,7 +142,7 @@ def _check_values(element: Element) -> None:
 
 @dataclass(slots=True)
 class _Measure:
-    """What lies below an element. A shared element counts each time that it is used."""
+    """The measures of everything below an element. A shared one counts at each use."""
 
     depth: int = 0
     values: int = 0

@@ -1,4 +1,4 @@
-"""What a twin's model adds to the commands: units, and the meaning of typed values."""
+"""Units and typed values on the command line, by a twin's model."""
 
 import json
 from collections.abc import Awaitable, Callable, Iterator, Mapping

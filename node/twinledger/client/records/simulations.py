@@ -1,4 +1,4 @@
-"""What a transaction would do, as `simulate` returns it."""
+"""The result of `simulate`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from twinledger.v1 import ledger_service_pb2
 
 @dataclass(frozen=True, slots=True)
 class Simulation:
-    """What a transaction would do as the only one of the next block. It is one node's word.
+    """One node's word on a transaction's effects as the only one of the next block.
 
     Attributes:
         receipt: The receipt that it would get. Its id is made up, like the origins of new values.

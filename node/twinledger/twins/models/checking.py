@@ -173,7 +173,7 @@ class CommandTypes(NamedTuple):
 
 
 class RelationshipRule(NamedTuple):
-    """What a model demands of its relationships of one name.
+    """A model's rule for its relationships of one name.
 
     Attributes:
         model: The model.

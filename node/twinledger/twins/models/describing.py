@@ -33,7 +33,7 @@ class Part(NamedTuple):
 
     @property
     def type_text(self) -> str:
-        """What it holds, takes and returns, or points to."""
+        """Its type, its request and response, or its target."""
         content = self.content
         if self.kind == "component":
             return content.component
