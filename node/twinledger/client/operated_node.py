@@ -119,8 +119,10 @@ class OperatedNode:
         Raises:
             LedgerError: NOT_DRAINED, naming what the node still waits for.
         """
-        deadline = Deadline(self._seconds(timeout_seconds))
-        while waits_for := await self._drain(undo=False, seconds=deadline.remaining):
+        seconds = self._seconds(timeout_seconds)
+        deadline = Deadline(seconds)
+        # With only the remaining time, the last call would fail as if the node were unreachable.
+        while waits_for := await self._drain(undo=False, seconds=seconds):
             if deadline.remaining <= _POLL_SECONDS:
                 raise LedgerError(Code.NOT_DRAINED, " ".join(waits_for).rstrip("."))
             await asyncio.sleep(_POLL_SECONDS)

@@ -2,11 +2,13 @@
 
 import json
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_node import FakeNode, Refusal
+from twinledger.client.operated_node import OperatedNode
 from twinledger.node.monitoring.shutting_out import read
 
 
@@ -40,6 +42,13 @@ def test_a_drain_that_takes_too_long_says_what_it_waits_for(talk: Run, node: Fak
     assert error["code"] == "NOT_DRAINED"
     assert "It still leads" in error["message"]
     assert node.draining is True
+
+
+def test_the_last_call_of_a_drain_has_as_much_time_as_the_first(talk: Run, node: FakeNode) -> None:
+    node.waits_for.extend([["It still leads."]] * 2)
+    with patch.object(OperatedNode, "_run", autospec=True, side_effect=OperatedNode._run) as calls:
+        assert talk("node", "drain", "--node", node.name, "--timeout", "60").exit_code == 0
+    assert [call.args[-1] for call in calls.call_args_list] == [60] * 3
 
 
 def test_a_member_is_shut_out_and_heard_again(talk: Run, node: FakeNode) -> None:
