@@ -299,8 +299,10 @@ class Peer:
     def redial(self, dialling: Dialling) -> None:
         """Switches to `dialling`, and closes a stream to an outdated endpoint at once."""
         self.dialling = dialling
-        if self._until_redialled is not None and not dialling.leads_to(self._endpoint):
-            self._until_redialled.reschedule(asyncio.get_running_loop().time())
+        stream = self._until_redialled
+        # One that has expired is already closing, and rescheduling it would raise.
+        if stream is not None and not stream.expired() and not dialling.leads_to(self._endpoint):
+            stream.reschedule(asyncio.get_running_loop().time())
 
     async def _dial(self, number: int) -> bool:
         """Runs one stream until it ends, and returns whether it was up."""

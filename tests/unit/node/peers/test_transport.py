@@ -460,3 +460,17 @@ async def test_a_greeting_is_made_when_the_connection_is_up() -> None:
     )
     await peer._dial(0)
     assert greeted_in == [state.READY]
+
+
+def test_a_record_that_changes_again_while_its_stream_is_closing_stops_no_node():
+    async def story() -> None:
+        made = transport()
+        async with listening() as (first, old), listening() as (second, new), running(made):
+            made.follow([(PEER, Dialling(old, None))])
+            await within(first.greeted.wait())
+            made.follow([(PEER, Dialling("127.0.0.1:1", None))])
+            await asyncio.sleep(0)  # the stream has been told to close, and has not yet run
+            made.follow([(PEER, Dialling(new, None))])
+            await within(second.greeted.wait())
+
+    asyncio.run(story())
