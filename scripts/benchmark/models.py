@@ -33,7 +33,7 @@ GOAL_US: Final = 10
 _TWINS: Final = 10
 _ROUNDS: Final = 1_500
 _ROOM_BYTES: Final = 1_000
-"""What `largest_model` leaves for the lines of those that extend it."""
+"""The room that `largest_model` leaves for the lines of those that extend it."""
 
 
 def _property(name: str, **schema: Any) -> Any:

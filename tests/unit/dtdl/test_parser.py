@@ -1,4 +1,4 @@
-"""What documents become, and what a problem tells its reader."""
+"""Documents become models, and problems explain themselves."""
 
 import json
 from typing import Any

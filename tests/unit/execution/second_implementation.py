@@ -845,7 +845,7 @@ def coordinates(value: Any, least: Sequence[int]) -> Any:
 
 
 def fitted(table: Table, wanted: str, value: Any) -> Any:
-    """What is stored for a value that fits a type."""
+    """Returns the stored form of a value that fits a type."""
     kind, _, inner = wanted.partition(":")
     given = type(value)
     if kind in ("double", "float"):
@@ -1561,7 +1561,7 @@ class Transaction:
         self.put(key, {"requests": "\n".join(lines), "salt": self.chained_salt(key)})
 
     def suited(self, model: str, name: str, end: int, value: Any) -> Any:
-        """What is stored for a value that suits a command's request (1) or response (2)."""
+        """Returns the stored form of a command's request (1) or response (2)."""
         if not (table := table_of(self.state, model)):
             return value
         words, segments = content_at(table, name)

@@ -225,7 +225,7 @@ class TwinTraffic(Hostile):
         return fields
 
     def _of_command(self, field: str) -> Fields:
-        """What requests and answers have."""
+        """The part common to requests and answers."""
         fields: Fields = {"twin_id": self._twin_id(), "name": self._mostly("a", ODD_PATHS + PATHS)}
         value = self._mostly(self._one_of(VALUES), (*ODD_VALUES, "x" * 8_187, "x" * 8_188))
         if self._random.random() < 0.7:
@@ -505,7 +505,7 @@ def mixed_blocks(chain: Chain, seed: int, rounds: int) -> Iterator[bytes]:
 
 
 def _life_of_a_twin(chain: Chain) -> Iterator[Operation]:
-    """What no seed may lack. The sum of the samples depends on how they are added."""
+    """The operations of every seed. The sum of the samples depends on how they are added."""
     yield create("s", set_("a/b", 1))
     yield record("s", batch("x", [chain.now_us] * 10, [0.1] * 10))
     yield send_command("s", "go", 1, deadline=chain.now_us + 1)

@@ -1,4 +1,4 @@
-"""What callers have becomes batches that the ledger accepts, with nothing changed."""
+"""Samples become batches that the ledger accepts, with nothing changed."""
 
 import math
 from datetime import UTC, datetime
