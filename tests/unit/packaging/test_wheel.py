@@ -22,7 +22,7 @@ from tests.unit.proofs.cases import Case, cases
 ROOT = Path(__file__).resolve().parents[3]
 PARTS = {
     *("cli", "client", "consensus", "consortium", "demos", "devnet", "execution", "ledger", "node"),
-    *("credentials", "dtdl", "files", "maintenance"),
+    *("credentials", "dtdl", "files", "maintenance", "mirror"),
     *("proofs", "queries", "simulation", "storage", "twins", "v1"),
 }
 

@@ -16,6 +16,7 @@ from twinledger.ledger.catalogue.commands import COMMANDS
 from twinledger.ledger.catalogue.entry import Entry
 from twinledger.ledger.catalogue.governance import GOVERNANCE
 from twinledger.ledger.catalogue.identities import IDENTITIES
+from twinledger.ledger.catalogue.mirror import MIRROR
 from twinledger.ledger.catalogue.models import MODELS
 from twinledger.ledger.catalogue.node import NODE
 from twinledger.ledger.catalogue.proofs import PROOFS
@@ -39,6 +40,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Reading": READING,
     "Proofs": PROOFS,
     "Nodes and their data": NODE,
+    "Mirrors": MIRROR,
     "The client's side": CLIENT,
 }
 

@@ -251,3 +251,15 @@ class Code(StrEnum):
     NO_SUCH_NODE = "NO_SUCH_NODE"
     NOT_DRAINED = "NOT_DRAINED"
     STILL_RUNNING = "STILL_RUNNING"
+
+    # Mirrors: the database.
+    DATABASE_UNAVAILABLE = "DATABASE_UNAVAILABLE"
+
+    # Mirrors: following the node.
+    MIRROR_NOT_READY = "MIRROR_NOT_READY"
+
+    # Mirrors: questions.
+    BAD_FILTER = "BAD_FILTER"
+
+    # Mirrors: logins and requests.
+    CROSS_SITE = "CROSS_SITE"

@@ -1,0 +1,1 @@
+"""The mirror's tables, and everything that writes or checks them."""

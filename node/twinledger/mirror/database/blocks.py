@@ -1,0 +1,33 @@
+"""A block as the database takes it."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.receipt import Refusal
+
+
+@dataclass(frozen=True, slots=True)
+class Body:
+    """A block's transactions and their canonical receipts, as they were hashed."""
+
+    transactions: tuple[bytes, ...]
+    receipts: tuple[bytes, ...]
+    refusals: tuple[Refusal, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class CertifiedBlock:
+    """A block under a verified certificate.
+
+    Attributes:
+        header: Its header.
+        certified_by: The members that signed that certificate.
+        body: None if the node has pruned it.
+        writes: The records that it changed, where None deletes. None if the node has them no more.
+    """
+
+    header: BlockHeader
+    certified_by: tuple[str, ...]
+    body: Body | None
+    writes: Mapping[bytes, bytes | None] | None

@@ -1,0 +1,1 @@
+"""Takes certified blocks from the node, verifies them, and hands them to the database."""

@@ -1,0 +1,1 @@
+"""Metrics of the mirror and its node, for Prometheus."""

@@ -1,0 +1,1 @@
+"""Answers questions from the tables, as one identity may see them."""

@@ -1,0 +1,1 @@
+"""The HTTP server: who is asking, and whether they may."""
