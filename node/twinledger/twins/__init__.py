@@ -8,5 +8,6 @@ Read in this order: ``records`` and ``state_keys`` (a twin in the state), ``read
 consortium's too), ``access_rules``, ``policy`` and ``access`` (access control), ``change`` and
 ``history`` (the part that all updates share), ``tallies`` (derived counts), ``numbers`` (ints and
 doubles), ``totals`` (of a series, by hour, day and month), ``range_totals`` (their sums),
-``commands`` (requests to devices), ``models/`` (the types of twins) and ``operations/``.
+``commands`` (requests to devices), ``models/`` (the types of twins), ``operations/`` and
+``visibility`` (what one identity may read).
 """

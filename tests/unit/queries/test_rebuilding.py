@@ -27,7 +27,7 @@ from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree_page import EMPTY
-from twinledger.node.services.updates import updates_of
+from twinledger.node.services.updates import stored_updates
 from twinledger.queries.rebuilding import ByBlockTime, ByDeviceTime, Rebuilt, Update
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.models.records import COMPILED_MODELS
@@ -55,7 +55,7 @@ class RecordingChain(Chain):
     ) -> Execution:
         done = super().execute(payload, term, kind)
         block = StoredBlock(done.header.encode(), kind, payload, tuple(done.receipts), ())
-        for each in map(TwinUpdate.from_message, updates_of(block)):
+        for each in map(TwinUpdate.from_message, stored_updates(block)):
             update = Update(each.version, each.operation, each.operation_index, each.origin)
             self.updates.append((TwinId(each.twin_id), update))
         return done

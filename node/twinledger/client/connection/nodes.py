@@ -17,12 +17,14 @@ from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
+from twinledger.v1.mirror_service_pb2_grpc import MirrorServiceStub
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 if TYPE_CHECKING:
     from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceAsyncStub
     from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceAsyncStub
+    from twinledger.v1.mirror_service_pb2_grpc import MirrorServiceAsyncStub
     from twinledger.v1.operator_service_pb2_grpc import OperatorServiceAsyncStub
     from twinledger.v1.twin_service_pb2_grpc import TwinServiceAsyncStub
 
@@ -99,6 +101,7 @@ class RemoteNode:
     twins: "TwinServiceAsyncStub"
     consortium: "ConsortiumServiceAsyncStub"
     operator: "OperatorServiceAsyncStub"
+    mirror: "MirrorServiceAsyncStub"
 
     @property
     def address(self) -> str:
@@ -123,6 +126,7 @@ class RemoteNode:
             cast("TwinServiceAsyncStub", TwinServiceStub(stamped)),
             cast("ConsortiumServiceAsyncStub", ConsortiumServiceStub(stamped)),
             cast("OperatorServiceAsyncStub", OperatorServiceStub(stamped)),
+            cast("MirrorServiceAsyncStub", MirrorServiceStub(stamped)),
         )
 
 

@@ -18,7 +18,9 @@ from twinledger.node.calls.intake import CallSender
 from twinledger.node.calls.methods import Audience, require_audience
 from twinledger.node.calls.rates import Rates
 from twinledger.node.clock import Clock
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
+from twinledger.twins.visibility import Visibility
 
 _TOKENS_KEPT: Final = 4096
 """The size of the cache of tokens with checked signatures. A client reuses a token for a while."""
@@ -168,6 +170,16 @@ class Caller:
     @property
     def _per_second(self) -> int:
         return self._authenticator.consortium().limits.max_requests_per_s
+
+
+def visibility_of(caller: Caller, state: ChainReader) -> Visibility[ChainReader]:
+    """Returns the twins of a state as a caller may see them. Every read of twins goes through it.
+
+    Raises the errors of `Caller.recheck`.
+    """
+    caller.recheck()
+    block_time_us = state.header(state.applied_height or 0).time_us
+    return Visibility(state, caller.record, max(caller.now_us(), block_time_us))
 
 
 def _token_in(metadata: Iterable[tuple[str, str | bytes]]) -> bytes:

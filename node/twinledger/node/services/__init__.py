@@ -5,7 +5,7 @@ authenticates or bounds a call itself: `calls` does that, as the handler's `@rpc
 Errors are raised as LedgerError.
 
 Read in this order: `ledger_service` with `outcomes` (submitting), `simulating`, and `proving`,
-`permitted_claims` and `proof_visibility` (proofs); `twin_service` with `visibility`, `updates` and
-`watchers`; `consortium_service`, `operator_service` and `health_service`; `peer_service` with
+`permitted_claims` and `proof_visibility` (proofs); `twin_service` with `updates` and `watchers`;
+`mirror_service`, `consortium_service`, `operator_service` and `health_service`; `peer_service` with
 `peer_proofs`. `rendering` turns records into messages.
 """

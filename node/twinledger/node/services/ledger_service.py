@@ -11,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.evidence import Evidence, decode_evidence
 from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import TransactionId
-from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, rpc
 from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.certifying.heads import Heads
@@ -23,7 +23,6 @@ from twinledger.node.services.outcomes import Outcomes
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, error_message, status_message
 from twinledger.node.services.simulating import simulate
-from twinledger.node.services.visibility import Visibility
 from twinledger.storage.chain.past import height_at
 from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
@@ -134,7 +133,7 @@ class LedgerService:
     def simulate(self, request: pb.SimulateRequest, caller: Caller) -> pb.SimulateResponse:
         """Returns what a transaction would do. It is a read, with the turns and limits of one."""
         with self.chain.snapshot() as state:
-            return simulate(request, Visibility.of(caller, state), self.chain_id)
+            return simulate(request, visibility_of(caller, state), self.chain_id)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def get_transaction(

@@ -12,16 +12,17 @@ from dataclasses import dataclass, field
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import End, StateProof
-from twinledger.node.services.updates import updates_of
-from twinledger.node.services.visibility import Visibility
+from twinledger.node.services.updates import stored_updates
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import AbsentClaim, PropertyClaim, StateClaim
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.state_kinds import (
     Readers,
     StateLeafKind,
     kind_of,
     state_leaf_kind,
 )
+from twinledger.twins.visibility import Visibility
 from twinledger.v1 import twin_service_pb2 as pb
 
 
@@ -29,7 +30,7 @@ from twinledger.v1 import twin_service_pb2 as pb
 class ProofVisibility:
     """One caller's visibility, for proofs. Used in one thread, for one call."""
 
-    visibility: Visibility
+    visibility: Visibility[ChainReader]
     _blocks: dict[int, dict[int, bool]] = field(default_factory=dict)
 
     def require_twin(self, twin_id: TwinId) -> None:
@@ -91,7 +92,7 @@ class ProofVisibility:
     def _judge_block(self, height: int) -> dict[int, bool]:
         """Returns, for each transaction that updated twins, whether the caller may see it."""
         judged: dict[int, bool] = {}
-        for update in updates_of(self.visibility.state.block(height)):
+        for update in stored_updates(self.visibility.state.block(height)):
             index = update.origin.cursor.index
             own = self.visibility.reader.identity in update.origin.authors
             seen = own or self._sees(update)

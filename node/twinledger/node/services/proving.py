@@ -7,11 +7,10 @@ from dataclasses import dataclass
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.services.permitted_claims import PermittedClaims
 from twinledger.node.services.proof_visibility import ProofVisibility
-from twinledger.node.services.visibility import Visibility
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
@@ -87,7 +86,7 @@ class Proving:
         caller: Caller,
     ) -> pb.ProveResponse:
         builder = Builder(ProvenSnapshot(reader), self.paths, certificate.raw, under_size)
-        permitted = PermittedClaims(builder, ProofVisibility(Visibility.of(caller, reader)))
+        permitted = PermittedClaims(builder, ProofVisibility(visibility_of(caller, reader)))
         kind = request.WhichOneof("claim") or ""
         claim = permitted.claim(kind, getattr(request, kind))
         if not under_size:

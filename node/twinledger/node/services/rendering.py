@@ -12,12 +12,12 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
-from twinledger.node.services.visibility import sees_detail
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
 from twinledger.twins.state_kinds import twin_content
+from twinledger.twins.visibility import sees_detail
 from twinledger.v1 import (
     block_pb2,
     consortium_service_pb2,

@@ -31,10 +31,11 @@ from twinledger.ledger.transaction import SALT_SIZE, Author, TransactionId, asse
 from twinledger.ledger.wire import read_message
 from twinledger.node.ordering.submission import Settled
 from twinledger.node.services.rendering import receipt_message, twin_message
-from twinledger.node.services.visibility import Visibility
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import after_prefix
 from twinledger.twins.reading import find_twin
 from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
+from twinledger.twins.visibility import Visibility
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
@@ -42,7 +43,7 @@ logger = logging.getLogger(__name__)
 
 
 def simulate(
-    request: pb.SimulateRequest, visibility: Visibility, chain_id: bytes
+    request: pb.SimulateRequest, visibility: Visibility[ChainReader], chain_id: bytes
 ) -> pb.SimulateResponse:
     """Executes the operations as the only transaction of the next block, and stores nothing.
 
@@ -69,7 +70,10 @@ def simulate(
 
 
 def _prepared(
-    request: pb.SimulateRequest, visibility: Visibility, chain_id: bytes, limits: Limits
+    request: pb.SimulateRequest,
+    visibility: Visibility[ChainReader],
+    chain_id: bytes,
+    limits: Limits,
 ) -> Prepared:
     """Returns the transaction that the authors would sign, or raises the refusal of it."""
     size = sum(map(len, request.operations))
@@ -88,7 +92,9 @@ def _prepared(
     return Prepared(raw, transaction, None, limits)
 
 
-def _co_authors(identities: Sequence[str], visibility: Visibility) -> Iterator[IdentityRecord]:
+def _co_authors(
+    identities: Sequence[str], visibility: Visibility[ChainReader]
+) -> Iterator[IdentityRecord]:
     """Yields their records. What others may do is in policies, which not every caller may read."""
     for identity in identities:
         if not visibility.whole:
@@ -108,7 +114,7 @@ class _ReadableState:
     nothing but the twin's own record can be read: that is enough for a relationship to it.
     """
 
-    visibility: Visibility
+    visibility: Visibility[ChainReader]
     _readable: dict[tuple[Readers, TwinId], bool] = field(default_factory=dict)
 
     def get(self, key: bytes) -> bytes | None:

@@ -12,7 +12,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import SortedState
-from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import (
     FIELDS,
     LISTS,
@@ -24,7 +24,6 @@ from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.services.rendering import summary_message, totals_message, twin_message
 from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
-from twinledger.node.services.visibility import Visibility
 from twinledger.node.services.watchers import Watcher, Watchers
 from twinledger.queries.trace import Direction, trace
 from twinledger.storage.chain.past import PastLeaves
@@ -38,6 +37,7 @@ from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS, twin_key
 from twinledger.twins.state_kinds import leaf_records
+from twinledger.twins.visibility import Visibility
 from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
@@ -92,7 +92,7 @@ class TwinService:
 
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
-            visibility = Visibility.of(caller, state)
+            visibility = visibility_of(caller, state)
             twin = visibility.load(names.twin_id(request.twin_id))
             if request.HasField("height"):
                 return serialized(_past_twin(visibility, twin.twin_id, request.height))
@@ -105,7 +105,7 @@ class TwinService:
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             rest = _twins(state, request.prefix, request.after_id)
-            page, next_after_id = _page(rest, request, size, Visibility.of(caller, state))
+            page, next_after_id = _page(rest, request, size, visibility_of(caller, state))
             return pb.ListTwinsResponse(
                 twins=[summary_message(twin) for twin in page],
                 next_after_id=next_after_id,
@@ -117,7 +117,7 @@ class TwinService:
         """Returns a page of a twin's updates."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
-            visibility = Visibility.of(caller, state)
+            visibility = visibility_of(caller, state)
             twin = visibility.load(names.twin_id(request.twin_id))
             updates = self.updates.history(state, twin.twin_id, request.after_version, size)
             return pb.GetHistoryResponse(
@@ -138,7 +138,7 @@ class TwinService:
         )
         twin_id, name, _ = keys[0]
         with self.chain.snapshot() as state:
-            visibility = Visibility.of(caller, state)
+            visibility = visibility_of(caller, state)
             if not visibility.reads_series(visibility.load(twin_id).twin_id, name):
                 detail = f"telemetry/{name} of {twin_id} is hidden from this identity"
                 raise LedgerError(Code.ACCESS_DENIED, detail)
@@ -201,7 +201,7 @@ class TwinService:
         """Returns the updates as far as the caller may read them under the current rules."""
         parts = list[bytes]()
         with self.chain.snapshot() as state:
-            visibility = Visibility.of(caller, state)
+            visibility = visibility_of(caller, state)
             for update, raw in updates:
                 if not (visibility.whole or visibility.knows(TwinId(update.twin_id))):
                     continue
@@ -216,7 +216,7 @@ class TwinService:
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
         """Returns a twin's policy."""
         with self.chain.snapshot() as state:
-            return _policy(Visibility.of(caller, state), request)
+            return _policy(visibility_of(caller, state), request)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def explain_access(
@@ -224,7 +224,7 @@ class TwinService:
     ) -> pb.ExplainAccessResponse:
         """Returns which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
-            return _explain(Visibility.of(caller, state), request)
+            return _explain(visibility_of(caller, state), request)
 
     def _start(self, request: pb.WatchRequest) -> _Position:
         if not request.HasField("after"):
@@ -240,7 +240,9 @@ def _cursor_after(height: int) -> pb.Cursor:
     return pb.Cursor(height=height, index=WHOLE_BLOCK)
 
 
-def _past_twin(visibility: Visibility, twin_id: TwinId, height: int) -> pb.GetTwinResponse:
+def _past_twin(
+    visibility: Visibility[ChainReader], twin_id: TwinId, height: int
+) -> pb.GetTwinResponse:
     """Returns a twin after a block, as far as the newest policy lets the caller read it."""
     raw = ChainProofs(visibility.state).state(twin_key(twin_id), height).value
     if raw is None:
@@ -249,7 +251,9 @@ def _past_twin(visibility: Visibility, twin_id: TwinId, height: int) -> pb.GetTw
     return pb.GetTwinResponse(twin=_visible_twin(visibility, leaves, twin), height=height)
 
 
-def _visible_twin(visibility: Visibility, state: SortedState, twin: TwinRecord) -> pb.Twin:
+def _visible_twin(
+    visibility: Visibility[ChainReader], state: SortedState, twin: TwinRecord
+) -> pb.Twin:
     leaves = [*leaf_records(state.scan, twin.twin_id)]
     readable = [(key, raw) for key, raw in leaves if visibility.reads_leaf(twin.twin_id, key)]
     message = twin_message(twin, readable)
@@ -266,7 +270,7 @@ def _page(
     twins_after: Iterable[TwinRecord],
     request: pb.ListTwinsRequest,
     size: int,
-    visibility: Visibility,
+    visibility: Visibility[ChainReader],
 ) -> tuple[list[TwinRecord], str]:
     """Returns a page and the id after which the next begins. It may be short if few twins match.
 
@@ -292,7 +296,9 @@ def _matches(twin: TwinRecord, request: pb.ListTwinsRequest) -> bool:
     )
 
 
-def _policy(visibility: Visibility, request: pb.GetAccessRequest) -> pb.GetAccessResponse:
+def _policy(
+    visibility: Visibility[ChainReader], request: pb.GetAccessRequest
+) -> pb.GetAccessResponse:
     """Returns as much of a twin's policy as the caller may see."""
     twin = visibility.load(names.twin_id(request.twin_id))
     policy = visibility.access(twin).policy
@@ -315,7 +321,9 @@ def _policy(visibility: Visibility, request: pb.GetAccessRequest) -> pb.GetAcces
     )
 
 
-def _explain(visibility: Visibility, request: pb.ExplainAccessRequest) -> pb.ExplainAccessResponse:
+def _explain(
+    visibility: Visibility[ChainReader], request: pb.ExplainAccessRequest
+) -> pb.ExplainAccessResponse:
     """Returns what an identity may do at a path, and the rule that decides each.
 
     Raises:
@@ -331,7 +339,7 @@ def _explain(visibility: Visibility, request: pb.ExplainAccessRequest) -> pb.Exp
     )
 
 
-def _subject(visibility: Visibility, access: Access, identity: str) -> IdentityRecord:
+def _subject(visibility: Visibility[ChainReader], access: Access, identity: str) -> IdentityRecord:
     if identity in ("", visibility.reader.identity):
         return visibility.reader
     may_ask = access.decide(visibility.reader, Permission.ADMINISTER, WHOLE_TWIN).allowed
@@ -398,7 +406,7 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
     if direction is None:
         raise LedgerError(Code.BAD_REQUEST, "direction is downstream or upstream")
     with chain.snapshot() as state:
-        visibility = Visibility.of(caller, state)
+        visibility = visibility_of(caller, state)
         start = visibility.load(names.twin_id(request.twin_id))
         try:
             result = trace(
@@ -423,13 +431,13 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
         )
 
 
-def _outgoing(visibility: Visibility, twin_id: TwinId) -> Iterable[tuple[str, str]]:
+def _outgoing(visibility: Visibility[ChainReader], twin_id: TwinId) -> Iterable[tuple[str, str]]:
     """Returns the relationships that the caller may read and whose targets it may see."""
     edges = visibility.relationships(twin_id, relationships(visibility.state, twin_id))
     return ((edge.name, edge.target_id) for edge in edges if visibility.knows(edge.target_id))
 
 
-def _incoming(visibility: Visibility, twin_id: TwinId) -> Iterable[tuple[str, str]]:
+def _incoming(visibility: Visibility[ChainReader], twin_id: TwinId) -> Iterable[tuple[str, str]]:
     return (
         (name, source)
         for name, source in visibility.state.incoming(twin_id)

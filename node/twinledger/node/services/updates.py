@@ -1,8 +1,6 @@
 """Reads the updates of twins back from their blocks, for history and watch.
 
-A block's receipts say which operations took effect. The operations themselves are decoded from the
-signed transactions. A few decoded blocks are cached, because all watchers read the same newest
-ones.
+A few decoded blocks are cached, because all watchers read the same newest ones.
 """
 
 import threading
@@ -16,12 +14,9 @@ from typing import Final, NamedTuple, Self
 from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.transaction import operation_messages
+from twinledger.queries.updates import updates_of
 from twinledger.storage.chain.reader import ChainReader, StoredBlock
 from twinledger.storage.chain.store import ChainStore
-from twinledger.twins.operations import registry
-from twinledger.v1 import transaction_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
 _CACHE_BYTES: Final = 8 << 20
@@ -60,7 +55,7 @@ class Updates:
             if height in self._cache:
                 self._cache.move_to_end(height)
                 return self._cache[height]
-        updates = tuple([Sendable.of(update) for update in updates_of(self.chain.block(height))])
+        updates = tuple(map(Sendable.of, stored_updates(self.chain.block(height))))
         with self._lock:
             if height not in self._cache:
                 self._cache[height] = updates
@@ -87,7 +82,7 @@ class Updates:
             wanted = {location.version for location in in_block}
             updates += [
                 update
-                for update in updates_of(
+                for update in stored_updates(
                     block, {location.transaction_index for location in in_block}
                 )
                 if update.twin_id == twin_id and update.version in wanted
@@ -100,42 +95,9 @@ def _size(updates: Iterable[Sendable]) -> int:
     return _BLOCK_BYTES + sum(len(each.raw) for each in updates)
 
 
-def updates_of(
+def stored_updates(
     block: StoredBlock, indexes: Container[int] | None = None
 ) -> Iterator[pb.TwinUpdate]:
-    """Yields the updates made by all or some of a block's transactions, in chain order."""
-    header = BlockHeader.decode(block.header)
+    """Yields the updates made by all or some of a stored block's transactions, in chain order."""
     transactions = executed_transactions(block.payload, len(block.receipts))
-    for index, (raw, receipt_bytes) in enumerate(zip(transactions, block.receipts, strict=True)):
-        if indexes is not None and index not in indexes:
-            continue
-        receipt = Receipt.decode(receipt_bytes)
-        if receipt.committed:
-            yield from _read_transaction(raw, receipt, header, index)
-
-
-def _read_transaction(
-    raw: bytes, receipt: Receipt, header: BlockHeader, index: int
-) -> Iterator[pb.TwinUpdate]:
-    body = transaction_pb2.SignedTransaction.FromString(raw).body
-    authors = [a.identity for a in transaction_pb2.TransactionBody.FromString(body).authors]
-    origin = pb.Origin(
-        transaction_id=receipt.transaction_id,
-        authors=authors,
-        block_time_us=header.time_us,
-        cursor=pb.Cursor(height=header.height, index=index),
-    )
-    operations = operation_messages(body)
-    for number, (operation, event) in enumerate(zip(operations, receipt.events, strict=True)):
-        if event.version:
-            update = pb.TwinUpdate(
-                twin_id=event.subject,
-                version=event.version,
-                operation=operation,
-                operation_index=number,
-                origin=origin,
-            )
-            observed_at_us = registry.observed_at_us(operation)
-            if observed_at_us is not None:
-                update.origin.observed_at_us = observed_at_us
-            yield update
+    return updates_of(BlockHeader.decode(block.header), transactions, block.receipts, indexes)

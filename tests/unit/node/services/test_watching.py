@@ -20,7 +20,7 @@ from twinledger.ledger.roles import Role
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.services import updates
 from twinledger.node.services.twin_service import TwinService
-from twinledger.node.services.updates import WHOLE_BLOCK, Updates, updates_of
+from twinledger.node.services.updates import WHOLE_BLOCK, Updates, stored_updates
 from twinledger.node.services.watchers import Watchers
 from twinledger.v1 import twin_service_pb2 as pb
 
@@ -54,7 +54,7 @@ def grow(chain: Chain, node: TwinService, blocks: int = 1) -> None:
         chain.grow(1, twins=4)
         block = chain.stores.chain.block(chain.height)
         node.feed.advance(chain.height)
-        node.watchers.executed(chain.height, [each.twin_id for each in updates_of(block)])
+        node.watchers.executed(chain.height, [each.twin_id for each in stored_updates(block)])
 
 
 async def messages(node: TwinService, **asked: Any) -> AsyncIterator[pb.WatchResponse]:

@@ -1,19 +1,14 @@
-"""Decides what a caller may see of twins in one state. Every read of twins goes through it.
-
-Rules are evaluated at the later of block time and this node's clock, so a grant expires on time
-even while no block is made.
-"""
+"""Decides what an identity may see of twins in one state, in a node and in a mirror alike."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Self
+from typing import Generic, TypeVar
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Refusal
-from twinledger.node.calls.authentication import Caller
-from twinledger.storage.chain.reader import ChainReader
+from twinledger.ledger.state import StateView
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, subjects_of
 from twinledger.twins.operations.registry import disclose
@@ -30,22 +25,24 @@ from twinledger.twins.state_kinds import (
 )
 from twinledger.v1 import twin_service_pb2 as pb
 
+State_co = TypeVar("State_co", bound=StateView, covariant=True)
 
-@dataclass(slots=True)
-class Visibility:
-    """The twins of one state, as one identity may see them."""
 
-    state: ChainReader
+@dataclass(frozen=True, slots=True)
+class Visibility(Generic[State_co]):
+    """The twins of one state, as one identity (the caller) may see them.
+
+    Attributes:
+        state: The state whose policies decide.
+        reader: The caller's record.
+        time_us: The time at which rules are evaluated. It should be the later of block time and
+            the clock, so that a grant expires on time even while no block is made.
+    """
+
+    state: State_co
     reader: IdentityRecord
     time_us: int
     _access: dict[TwinId, Access | None] = field(default_factory=dict)
-
-    @classmethod
-    def of(cls, caller: Caller, state: ChainReader) -> Self:
-        """Returns a caller's visibility. Raises the errors of `Caller.recheck`."""
-        caller.recheck()
-        height = state.applied_height or 0
-        return cls(state, caller.record, max(caller.now_us(), state.header(height).time_us))
 
     @property
     def whole(self) -> bool:

@@ -1,0 +1,56 @@
+"""Reads the updates of twins back from a block.
+
+A block's receipts say which operations took effect. The operations themselves are decoded from the
+signed transactions.
+"""
+
+from collections.abc import Container, Iterator, Sequence
+
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.transaction import operation_messages
+from twinledger.twins.operations import registry
+from twinledger.v1 import transaction_pb2
+from twinledger.v1 import twin_service_pb2 as pb
+
+
+def updates_of(
+    header: BlockHeader,
+    transactions: Sequence[bytes],
+    receipts: Sequence[bytes],
+    indexes: Container[int] | None = None,
+) -> Iterator[pb.TwinUpdate]:
+    """Yields the updates made by all or some of a block's transactions, in chain order."""
+    for index, (raw, receipt_bytes) in enumerate(zip(transactions, receipts, strict=True)):
+        if indexes is not None and index not in indexes:
+            continue
+        receipt = Receipt.decode(receipt_bytes)
+        if receipt.committed:
+            yield from _read_transaction(raw, receipt, header, index)
+
+
+def _read_transaction(
+    raw: bytes, receipt: Receipt, header: BlockHeader, index: int
+) -> Iterator[pb.TwinUpdate]:
+    body = transaction_pb2.SignedTransaction.FromString(raw).body
+    authors = [a.identity for a in transaction_pb2.TransactionBody.FromString(body).authors]
+    origin = pb.Origin(
+        transaction_id=receipt.transaction_id,
+        authors=authors,
+        block_time_us=header.time_us,
+        cursor=pb.Cursor(height=header.height, index=index),
+    )
+    operations = operation_messages(body)
+    for number, (operation, event) in enumerate(zip(operations, receipt.events, strict=True)):
+        if event.version:
+            update = pb.TwinUpdate(
+                twin_id=event.subject,
+                version=event.version,
+                operation=operation,
+                operation_index=number,
+                origin=origin,
+            )
+            observed_at_us = registry.observed_at_us(operation)
+            if observed_at_us is not None:
+                update.origin.observed_at_us = observed_at_us
+            yield update
