@@ -45,7 +45,7 @@ def read_block(block: Block, parent_hash: bytes) -> BlockContents:
         if receipt.committed
     )
     events = (event for receipt in block.receipts for event in receipt.events)
-    updates = sum(event.kind is EventKind.TWIN_UPDATED for event in events)
+    updates = sum(event.kind is EventKind.SAMPLES_RECORDED for event in events)
     return BlockContents(block.height, block.header_hash, committed, updates)
 
 

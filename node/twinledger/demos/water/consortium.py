@@ -1,6 +1,7 @@
-"""Puts the water network on the ledger: the identities, the twins and their relationships."""
+"""Puts the water network on the ledger: identities, models, twins and their relationships."""
 
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from twinledger.client import Identity, Ledger, Operation, TransactionReceipt
 from twinledger.client.operations import admit_identity
@@ -8,6 +9,8 @@ from twinledger.demos.water.gateways import Gateway
 from twinledger.demos.water.network import Network
 from twinledger.demos.water.scenario import creations, relations, roles
 from twinledger.devnet.layout import Layout
+
+MODELS = Path(__file__).with_name("models.json")
 
 Keys = Mapping[str, Identity]
 """Identities with their private keys, by full name."""
@@ -38,11 +41,14 @@ async def admit(
 
 
 async def write_network(
-    ledger: Ledger, keys: Keys, network: Network, gateways: Sequence[Gateway]
+    ledger: Ledger, keys: Keys, network: Network, gateways: Sequence[Gateway], start_us: int
 ) -> list[TransactionReceipt]:
-    """Creates and then relates each member's twins, signed by that member's operator."""
-    created = await _submit_each(ledger, keys, creations(network, gateways))
-    return created + await _submit_each(ledger, keys, relations(network, gateways))
+    """Registers the models; then each member's operator creates and relates its twins."""
+    return [
+        *(await ledger.models.add(MODELS)).receipts,
+        *await _submit_each(ledger, keys, creations(network, gateways, start_us)),
+        *await _submit_each(ledger, keys, relations(network, gateways, start_us)),
+    ]
 
 
 async def _submit_each(

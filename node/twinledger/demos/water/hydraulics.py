@@ -21,7 +21,8 @@ if find_spec("wntr") is None:
 
 STEP_SECONDS = 900
 DAY_SECONDS = 86_400
-_DECIMALS = 6
+_HOUR_SECONDS = 3_600
+_DECIMALS = 3
 """EPANET reports single precision; more digits would be noise of the conversion to doubles."""
 
 
@@ -76,34 +77,32 @@ def _network(model: Any) -> Network:
 
 
 _FIXED = {
-    Kind.JUNCTION: {"elevation_m": "elevation"},
-    Kind.TANK: {
-        "elevation_m": "elevation",
-        "diameter_m": "diameter",
-        "min_level_m": "min_level",
-        "max_level_m": "max_level",
-    },
-    Kind.RESERVOIR: {"head_m": "base_head"},
-    Kind.PIPE: {"length_m": "length", "diameter_m": "diameter", "roughness": "roughness"},
-    Kind.PUMP: {"speed": "base_speed"},
+    Kind.JUNCTION: ("elevation",),
+    Kind.TANK: ("elevation", "diameter", "min_level", "max_level"),
+    Kind.RESERVOIR: ("base_head",),
+    Kind.PIPE: ("length", "diameter", "roughness"),
+    Kind.PUMP: ("base_speed",),
 }
-"""The static properties of each kind of element: our name and wntr's attribute."""
+"""The static properties of each kind of element, as wntr names them."""
 
 
 def _element(component: Any) -> Element:
     kind = Kind(component.node_type if hasattr(component, "node_type") else component.link_type)
-    fixed = ((ours, _rounded(getattr(component, theirs))) for ours, theirs in _FIXED[kind].items())
-    return Element(kind, component.name, tuple(fixed))
+    fixed = {name.removeprefix("base_"): getattr(component, name) for name in _FIXED[kind]}
+    if hasattr(component, "coordinates"):
+        fixed["x"], fixed["y"] = component.coordinates
+    properties = tuple((name, _rounded(value)) for name, value in fixed.items())
+    return Element(kind, component.name, properties)
 
 
 _RESULT = {
     Kind.JUNCTION: ("node", "pressure", 1),
     Kind.TANK: ("node", "pressure", 1),  # EPANET's pressure of a tank is its water level
-    Kind.RESERVOIR: ("node", "demand", -1),  # a reservoir's demand is negative: it supplies
-    Kind.PIPE: ("link", "flowrate", 1),
-    Kind.PUMP: ("link", "flowrate", 1),
+    Kind.RESERVOIR: ("node", "demand", -_HOUR_SECONDS),  # its demand is negative: it supplies
+    Kind.PIPE: ("link", "flowrate", _HOUR_SECONDS),
+    Kind.PUMP: ("link", "flowrate", _HOUR_SECONDS),
 }
-"""The table, quantity and sign of each kind's reading in EPANET's results."""
+"""The table, quantity and factor of each kind's reading in EPANET's results."""
 
 
 def _day(network: Network, results: Any) -> Day:
@@ -112,8 +111,8 @@ def _day(network: Network, results: Any) -> Day:
 
 
 def _column(element: Element, results: Any) -> list[float]:
-    side, quantity, sign = _RESULT[element.kind]
-    return [_rounded(sign * value) for value in getattr(results, side)[quantity][element.name]]
+    side, quantity, factor = _RESULT[element.kind]
+    return [_rounded(factor * value) for value in getattr(results, side)[quantity][element.name]]
 
 
 def _rounded(value: Any) -> float:

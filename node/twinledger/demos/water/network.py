@@ -19,15 +19,20 @@ class Kind(StrEnum):
 
 
 READING = {
-    Kind.JUNCTION: "pressure_m",
-    Kind.TANK: "level_m",
-    Kind.RESERVOIR: "outflow_m3_s",
-    Kind.PIPE: "flow_m3_s",
-    Kind.PUMP: "flow_m3_s",
+    Kind.JUNCTION: "pressure",
+    Kind.TANK: "level",
+    Kind.RESERVOIR: "flow",
+    Kind.PIPE: "flow",
+    Kind.PUMP: "flow",
 }
-"""The property that a sensor reports, by kind: metres of water, or cubic metres a second.
+"""The series that a sensor reports, by kind: metres of water, or cubic metres an hour.
 
 A flow is positive in the direction of the link."""
+
+
+def model_id(name: str) -> str:
+    """Returns the id of one of the models in ``models.json``."""
+    return f"dtmi:utility:water:{name};1"
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +42,7 @@ class Element:
     Attributes:
         kind: Its kind.
         name: Its name in the network's file, unique among nodes or among links, not among both.
-        properties: Its static properties, with units in the names.
+        properties: Its static properties. ``models.json`` has their units.
     """
 
     kind: Kind
@@ -52,7 +57,7 @@ class Element:
     @property
     def model(self) -> str:
         """The model of its twin."""
-        return f"water:{self.kind}"
+        return model_id(self.kind)
 
 
 @dataclass(frozen=True, slots=True)

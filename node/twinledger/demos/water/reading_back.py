@@ -68,9 +68,7 @@ async def read_as(
         node.client_address, profile=layout.profile, identity=identity, discover=False
     ) as ledger:
         history = [
-            _level(update)
-            async for update in ledger.twins.history(tank)
-            if update.kind == "update_twin"
+            _level(update) async for update in ledger.twins.history(tank) if update.kind == "record"
         ]
         trace = await ledger.twins.trace(
             pump, Direction.DOWNSTREAM, max_depth=_MAX_DEPTH, names=[FEEDS]
@@ -82,14 +80,13 @@ async def read_as(
 
 
 def _level(update: TwinUpdate) -> LevelReading:
-    (change,) = update.changes
-    level_m = change.value if change.path == READING[Kind.TANK] else None
-    if not isinstance(level_m, float) or update.origin.observed_at_us is None:
+    (batch,) = update.operation.record.batches
+    if batch.series != READING[Kind.TANK] or len(batch.doubles) != 1:
         raise ValueError(f"version {update.version} of {update.twin_id} is no level reading")
     return LevelReading(
         version=update.version,
-        observed_at_us=update.origin.observed_at_us,
-        level_m=level_m,
+        observed_at_us=batch.times_us[0],
+        level_m=batch.doubles[0],
         author=update.origin.authors[0],
         height=update.origin.height,
     )

@@ -19,7 +19,7 @@ from twinledger.demos.water.network import Day, Network
 from twinledger.demos.water.outage import Outage, Timeline
 from twinledger.demos.water.reading_back import await_equal_heads, count, read_as
 from twinledger.demos.water.result import LeaderLoss, Result
-from twinledger.demos.water.scenario import Reading, readings
+from twinledger.demos.water.scenario import Reading, readings, yesterday
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.ledger.errors import invariant
@@ -56,6 +56,7 @@ class World:
     day: Day
     gateways: Sequence[Gateway]
     keys: Keys
+    start_us: int
 
 
 async def run(devnet: Devnet, steps: int, progress: Progress) -> Result:
@@ -75,7 +76,8 @@ async def run(devnet: Devnet, steps: int, progress: Progress) -> Result:
     gateways = assign_gateways(network)
     summary = f"{len(network.elements)} elements, each a twin; {len(gateways)} gateways report them"
     progress.console.print(f"Net3: {summary}.")
-    world = World(network, day, gateways, make_keys(devnet.layout, gateways))
+    start_us = yesterday(time.time_ns() // 1000)
+    world = World(network, day, gateways, make_keys(devnet.layout, gateways), start_us)
     progress.update(preparing, total=1, completed=1)
     sent = Sent()
     outage = Outage(devnet, sent.timeline)
@@ -90,7 +92,9 @@ async def _write(
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
         writing = progress.add_task("gateways are admitted, twins are made", total=None)
         receipts = await admit(ledger, layout, world.keys, world.gateways)
-        receipts += await write_network(ledger, world.keys, world.network, world.gateways)
+        receipts += await write_network(
+            ledger, world.keys, world.network, world.gateways, world.start_us
+        )
         sent.transactions.update(receipt.transaction_id for receipt in receipts)
         progress.update(writing, total=1, completed=1)
         await _send_day(Delivery(ledger, world.keys), world, steps, sent, outage, progress)
@@ -105,7 +109,7 @@ async def _send_day(
     kill, restart = asyncio.Event(), asyncio.Event()
     async with asyncio.TaskGroup() as group:
         group.create_task(_lose_leader(outage, kill, restart, progress))
-        day = readings(world.network, world.day, world.gateways, steps)
+        day = readings(world.network, world.day, world.gateways, steps, world.start_us)
         async for delivered in delivery.run(_held_back(day, total, outage.begun)):
             sent.timeline.acknowledged_at.append(time.monotonic())
             sent.transactions.add(delivered.receipt.transaction_id)

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from twinledger.client.operations import (
     Operation,
     create_twin,
+    record,
     relate,
     set_property,
-    update_twin,
 )
 from twinledger.demos.water.gateways import (
     MAINTENANCE,
@@ -21,16 +21,14 @@ from twinledger.demos.water.gateways import (
     Gateway,
     owner_of,
 )
-from twinledger.demos.water.network import FEEDS, READING, Day, Element, Network
+from twinledger.demos.water.network import FEEDS, READING, Day, Element, Network, model_id
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.roles import Role
 
 MEASURES = "measures"
 """The relationship from a gateway's twin to each element that it reads."""
 
-GATEWAY_MODEL = "water:Gateway"
-
-DAY_STARTS_US = 1_748_822_400_000_000
-"""Midnight of Monday 2 June 2025, UTC: the devices' clock at the first step."""
+GATEWAY_MODEL = model_id("Gateway")
 
 STAFF = {
     f"{UTILITY}/control-room": Role.OPERATOR,
@@ -48,12 +46,17 @@ class Reading:
     Attributes:
         step: The step of the day, from 0.
         gateway: The gateway that signs it.
-        operations: One update for each of the gateway's elements.
+        operations: One sample for each of the gateway's elements.
     """
 
     step: int
     gateway: Gateway
     operations: tuple[Operation, ...]
+
+
+def yesterday(now_us: int) -> int:
+    """Returns the beginning of the last whole day of UTC: the devices' clock at the first step."""
+    return (now_us // DAY_US - 1) * DAY_US
 
 
 def roles(gateways: Sequence[Gateway]) -> dict[str, Role]:
@@ -66,35 +69,41 @@ def operator_of(member: str) -> str:
     return next(name for name in STAFF if name.startswith(f"{member}/"))
 
 
-def creations(network: Network, gateways: Sequence[Gateway]) -> dict[str, list[Operation]]:
+def creations(
+    network: Network, gateways: Sequence[Gateway], start_us: int
+) -> dict[str, list[Operation]]:
     """Returns the operations that create all twins, grouped by signing identity."""
     created: dict[str, list[Operation]] = {}
     for element in network.elements:
-        _add(created, owner_of(element), _create_element(element))
+        _add(created, owner_of(element), _create_element(element, start_us))
     for gateway in gateways:
-        _add(created, SENSORS, create_twin(gateway.name, model=GATEWAY_MODEL))
+        _add(created, SENSORS, create_twin(gateway.name, model=GATEWAY_MODEL, observed_at=start_us))
     return created
 
 
-def relations(network: Network, gateways: Sequence[Gateway]) -> dict[str, list[Operation]]:
+def relations(
+    network: Network, gateways: Sequence[Gateway], start_us: int
+) -> dict[str, list[Operation]]:
     """Returns the operations that relate the twins like the network, grouped by signer."""
     related: dict[str, list[Operation]] = {}
     for source, target in network.feeds():
-        _add(related, owner_of(source), relate(source.twin_id, FEEDS, target.twin_id))
+        feeds = relate(source.twin_id, FEEDS, target.twin_id, observed_at=start_us)
+        _add(related, owner_of(source), feeds)
     for gateway in gateways:
         for element in gateway.elements:
-            _add(related, SENSORS, relate(gateway.name, MEASURES, element.twin_id))
+            measures = relate(gateway.name, MEASURES, element.twin_id, observed_at=start_us)
+            _add(related, SENSORS, measures)
     return related
 
 
 def readings(
-    network: Network, day: Day, gateways: Sequence[Gateway], steps: int
+    network: Network, day: Day, gateways: Sequence[Gateway], steps: int, start_us: int
 ) -> Iterator[Reading]:
     """Yields the readings of the day's first steps in time order, gateway by gateway."""
     columns = {element: column for column, element in enumerate(network.elements)}
     for step in range(steps):
         values = day.readings[step]
-        observed_at_us = DAY_STARTS_US + step * day.step_seconds * 1_000_000
+        observed_at_us = start_us + step * day.step_seconds * 1_000_000
         for gateway in gateways:
             updates = tuple(
                 _update(element, values[columns[element]], observed_at_us)
@@ -107,11 +116,11 @@ def _add(lists: dict[str, list[Operation]], member: str, operation: Operation) -
     lists.setdefault(operator_of(member), []).append(operation)
 
 
-def _create_element(element: Element) -> Operation:
+def _create_element(element: Element, start_us: int) -> Operation:
     changes = [set_property(path, value) for path, value in element.properties]
-    return create_twin(element.twin_id, changes, model=element.model)
+    return create_twin(element.twin_id, changes, model=element.model, observed_at=start_us)
 
 
 def _update(element: Element, value: float, observed_at_us: int) -> Operation:
-    change = set_property(READING[element.kind], value)
-    return update_twin(element.twin_id, [change], observed_at=observed_at_us)
+    samples = {READING[element.kind]: [(observed_at_us, value)]}
+    return record(element.twin_id, samples, observed_at=observed_at_us)

@@ -47,7 +47,7 @@ def test_a_day_has_97_steps_and_20952_readings(net3: tuple[Network, Day]) -> Non
 def test_the_readings_are_those_of_epanet(net3: tuple[Network, Day]) -> None:
     # From EPANET 2.2's own report of Net3, in its units turned into ours.
     assert column(net3, "tank-1")[0] == pytest.approx(3.993, abs=0.001)
-    assert column(net3, "pump-335")[0] == pytest.approx(0.83, abs=0.005)
+    assert column(net3, "pump-335")[0] == pytest.approx(0.83 * 3600, rel=0.005)
     assert column(net3, "reservoir-River")[0] == pytest.approx(
         column(net3, "pump-335")[0], rel=0.01
     )
@@ -56,7 +56,7 @@ def test_the_readings_are_those_of_epanet(net3: tuple[Network, Day]) -> None:
 def test_the_lake_pump_rests_for_a_part_of_the_day(net3: tuple[Network, Day]) -> None:
     flows = column(net3, "pump-10")
     assert 0.0 in flows
-    assert max(flows) > 0.1
+    assert max(flows) > 360
 
 
 @pytest.mark.parametrize("name", ["1", "2", "3"])
@@ -64,7 +64,7 @@ def test_a_tank_rises_by_what_flows_in(net3: tuple[Network, Day], name: str) -> 
     """Water is kept: the level moves by inflow less outflow over the tank's area."""
     network, day = net3
     (tank,) = (element for element in network.nodes if element.twin_id == f"tank-{name}")
-    area = math.pi / 4 * dict(tank.properties)["diameter_m"] ** 2
+    area = math.pi / 4 * dict(tank.properties)["diameter"] ** 2
     inflows = [0.0] * len(day.readings)
     for link in network.links:
         sign = (link.target == tank) - (link.source == tank)
@@ -75,7 +75,7 @@ def test_a_tank_rises_by_what_flows_in(net3: tuple[Network, Day], name: str) -> 
     wrong = [
         step
         for step, rise in enumerate(rises)
-        if abs(rise - inflows[step] * day.step_seconds / area) > 0.002
+        if abs(rise - inflows[step] / 3600 * day.step_seconds / area) > 0.002
     ]
     # Where a pump or valve switches between two reports, the flow at the report is not the mean.
     assert len(wrong) <= 3
