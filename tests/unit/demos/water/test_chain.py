@@ -23,7 +23,10 @@ def make_block(outcomes: list[Outcome], bodies: list[bytes] = BODIES) -> block_p
     transactions = [
         transaction_pb2.SignedTransaction(body=body).SerializeToString() for body in bodies
     ]
-    updated = (Event(EventKind.SAMPLES_RECORDED, "tank-1", 2), Event(EventKind.RELATED, "tank-1", 3))
+    updated = (
+        Event(EventKind.SAMPLES_RECORDED, "tank-1", 2),
+        Event(EventKind.RELATED, "tank-1", 3),
+    )
     receipts = [
         Receipt(transaction_id(body), outcome, updated if outcome is COMMITTED else ())
         for body, outcome in zip(bodies, outcomes, strict=True)
