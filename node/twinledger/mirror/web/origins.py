@@ -1,0 +1,62 @@
+"""Refuses requests that a page of another site makes the visitor's browser send."""
+
+import re
+from ipaddress import ip_address
+from typing import Final
+
+from starlette.requests import HTTPConnection
+
+from twinledger.ledger.errors import Code, LedgerError
+
+_HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([a-z0-9.-]+))(?::[0-9]{1,5})?")
+_PROXY_HEADERS: Final = ("forwarded", "x-forwarded-", "x-real-ip", "via")
+
+
+def require_same_origin(request: HTTPConnection) -> None:
+    """Raises CROSS_SITE unless a program, the user or one of the mirror's pages sent the request.
+
+    Another site may link to the mirror: it cannot read the page, and no GET changes anything.
+    Another port of the same host counts as another site.
+    """
+    headers = request.headers
+    origin = headers.get("origin")  # the only sign on a websocket, and in old browsers
+    if origin is not None and origin.lower() not in _own_origins(request):
+        raise LedgerError(Code.CROSS_SITE)
+    if headers.get("sec-fetch-site", "none") in ("none", "same-origin"):
+        return
+    if request.scope.get("method") != "GET" or headers.get("sec-fetch-dest") != "document":
+        raise LedgerError(Code.CROSS_SITE)
+
+
+def require_local(request: HTTPConnection) -> None:
+    """Raises NOT_LOCAL unless the request was addressed to this machine, and came directly.
+
+    A site can point its own name at 127.0.0.1 (DNS rebinding). Its requests then are same-origin
+    for the browser, and only the header Host gives them away.
+    """
+    if not _is_loopback(request.headers.get("host", "")):
+        raise LedgerError(Code.NOT_LOCAL, "this request names another host")
+    if any(name.startswith(_PROXY_HEADERS) for name in request.headers):
+        raise LedgerError(Code.NOT_LOCAL, "this request came through a proxy")
+
+
+def is_encrypted(request: HTTPConnection) -> bool:
+    """Returns whether the visitor uses TLS, to the mirror or to a proxy in front of it."""
+    forwarded = request.headers.get("x-forwarded-proto") in ("https", "wss")
+    return forwarded or request.scope["scheme"] in ("https", "wss")
+
+
+def _own_origins(request: HTTPConnection) -> list[str]:
+    host = request.headers.get("host", "").lower()
+    return [f"https://{host}"] if is_encrypted(request) else [f"https://{host}", f"http://{host}"]
+
+
+def _is_loopback(host_header: str) -> bool:
+    parts = _HOST.fullmatch(host_header.lower())
+    if parts is None:
+        return False
+    name = parts[1] or parts[2]
+    try:
+        return name == "localhost" or ip_address(name).is_loopback
+    except ValueError:
+        return False

@@ -1,0 +1,68 @@
+"""Where the mirror listens, and whether it demands TLS and a login there."""
+
+import socket
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from pathlib import Path
+from typing import Final
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+
+DEFAULT_ADDRESS: Final = "127.0.0.1:7480"
+LOGINS_FILE: Final = "logins.json"
+"""The name of the file of logins, in the mirror's folder."""
+_PORT_MAX: Final = 65_535
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The settings of the web server. Settings that would expose the ledger cannot be made.
+
+    Attributes:
+        address: HOST:PORT to listen on. Port 0 takes any free one.
+        logins: The file of logins, which need not exist while no login is demanded.
+        certificate: The TLS certificate with its chain, in PEM.
+        key: The certificate's private key, in PEM.
+        require_login: Demands a login on loopback too, as is needed behind a proxy.
+        host: The IP address that is bound. It is resolved once, so that the address which was
+            judged to be loopback is also the one that is bound.
+        port: The port of `address`.
+    """
+
+    address: str = DEFAULT_ADDRESS
+    logins: Path | None = None
+    certificate: Path | None = None
+    key: Path | None = None
+    require_login: bool = False
+    host: IPv4Address | IPv6Address = field(init=False)
+    port: int = field(init=False)
+
+    def __post_init__(self) -> None:
+        """Raises CONFIG_INVALID, or MIRROR_EXPOSED if others could look without TLS and login."""
+        host, port = _resolve(self.address)
+        object.__setattr__(self, "host", host)
+        object.__setattr__(self, "port", port)
+        if (self.certificate is None) != (self.key is None):
+            raise LedgerError(Code.CONFIG_INVALID, "TLS needs both a certificate and its key")
+        if not host.is_loopback and self.certificate is None:
+            raise LedgerError(Code.MIRROR_EXPOSED, f"there is no TLS certificate for {host}")
+        if self.demands_login and self.logins is None:
+            raise LedgerError(Code.MIRROR_EXPOSED, "there is no file of logins")
+
+    @property
+    def demands_login(self) -> bool:
+        """Whether every visitor must log in. Otherwise the mirror acts as its own identity."""
+        return self.require_login or not self.host.is_loopback
+
+
+def _resolve(address: str) -> tuple[IPv4Address | IPv6Address, int]:
+    name, _, port = address.rpartition(":")
+    if not (name and port.isascii() and port.isdigit() and int(port[:6]) <= _PORT_MAX):
+        raise LedgerError(Code.CONFIG_INVALID, f"the address {excerpt(address)} is not HOST:PORT")
+    try:
+        answers = socket.getaddrinfo(name.strip("[]"), None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError) as error:
+        raise LedgerError(Code.CONFIG_INVALID, f"the host {excerpt(name)}: {error}") from None
+    hosts = [ip_address(answer[4][0]) for answer in answers]
+    return min(hosts, key=lambda host: host.version), int(port[:6])

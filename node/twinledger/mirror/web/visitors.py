@@ -1,0 +1,74 @@
+"""Tells a route or a page who is asking, and which mirror answers."""
+
+from dataclasses import dataclass, field
+from typing import Final
+
+from starlette.requests import HTTPConnection
+from starlette.types import Scope
+from twinledger.mirror.reading.mirror import Mirror
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName
+
+_VISITOR: Final = "twinledger.visitor"
+_MIRROR: Final = "twinledger.mirror"
+
+
+@dataclass(frozen=True, slots=True)
+class Visitor:
+    """Somebody whom the guard has admitted. Two requests of one session have equal visitors.
+
+    Attributes:
+        identity: The ledger identity whose policies decide every answer.
+        login: The name of the login; None for a token, and for the mirror's own identity.
+        session: The key of the browser's session; None if there is none to log out of.
+        credential: The password hash or public key that admitted it. If that changes, the visit
+            ends. None for the mirror's own identity.
+    """
+
+    identity: IdentityName
+    login: str | None = None
+    session: bytes | None = field(default=None, repr=False)
+    credential: bytes | None = field(default=None, repr=False)
+
+    @property
+    def account(self) -> str:
+        """The name to which its requests, pages and streams are charged."""
+        return self.login or self.identity  # only the name of an identity has a slash
+
+
+def admit(scope: Scope, visitor: Visitor, mirror: Mirror) -> None:
+    """Records the guard's decision in a request."""
+    scope[_VISITOR], scope[_MIRROR] = visitor, mirror
+
+
+def visitor_in(scope: Scope) -> Visitor | None:
+    """Returns the visitor of a request, or None if the guard has admitted nobody."""
+    visitor: Visitor | None = scope.get(_VISITOR)
+    return visitor
+
+
+def visitor_of(request: HTTPConnection) -> Visitor:
+    """Returns who is asking, or raises LOGIN_REQUIRED."""
+    visitor = visitor_in(request.scope)
+    if visitor is None:
+        raise LedgerError(Code.LOGIN_REQUIRED)
+    return visitor
+
+
+def identity_of(request: HTTPConnection) -> IdentityName:
+    """Returns the identity whose policies decide the answer, or raises LOGIN_REQUIRED."""
+    return visitor_of(request).identity
+
+
+def login_of(request: HTTPConnection) -> str | None:
+    """Returns the name of the login that can log out, or None if there is no session."""
+    visitor = visitor_of(request)
+    return visitor.login if visitor.session else None
+
+
+def mirror_of(request: HTTPConnection) -> Mirror:
+    """Returns the mirror that answers an admitted request, or raises LOGIN_REQUIRED."""
+    visitor_of(request)
+    mirror: Mirror = request.scope[_MIRROR]
+    return mirror
