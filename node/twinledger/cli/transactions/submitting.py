@@ -1,4 +1,4 @@
-"""The work of `tx submit`: read lines of JSON, submit them, and report each outcome."""
+"""The work of `tx submit` and `tx sign`: read lines of JSON, submit them, report each outcome."""
 
 import sys
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
@@ -30,6 +30,8 @@ from twinledger.client import (
     operations,
     proofs,
 )
+from twinledger.client.connection.ledger_time import LedgerTime
+from twinledger.client.sending.transactions import SignedTransaction, sign_transaction
 from twinledger.ledger import json_form
 from twinledger.ledger.catalogue.steps import Step
 
@@ -154,6 +156,17 @@ def _only_transaction(lines: Iterable[bytes], option: str) -> list[Operation]:
     if len(transactions) != 1:
         raise click.UsageError(f"{option} is for one transaction, not {len(transactions)}")
     return transactions[0]
+
+
+def sign_line(lines: Iterable[bytes], connection: Connection) -> SignedTransaction:
+    """Signs one transaction without asking any node, so its expiry goes by this machine's clock."""
+    target = connection.target
+    return sign_transaction(
+        target.trusted.chain_id,
+        [target.identity] if target.identity else [],
+        _only_transaction(lines, "`tx sign`"),
+        LedgerTime().expiry_us(),
+    )
 
 
 def simulate_line(lines: Iterable[bytes], connection: Connection, *, as_json: bool) -> None:

@@ -15,12 +15,14 @@ from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.shell.rendering import outcome_text
 from twinledger.cli.transactions.submitting import (
     Report,
+    sign_line,
     simulate_line,
     submit_lines,
     submit_with_receipt,
 )
 from twinledger.client import Wait, proofs
 from twinledger.client.ledger import WINDOW
+from twinledger.v1 import transaction_pb2
 
 _ID_BYTES = 32
 
@@ -101,6 +103,18 @@ def submit(
         )
     if report.failed or report.unknown:
         ctx.exit(1)
+
+
+@tx.command(example="twinledger tx sign one.jsonl --devnet D > signed.json")
+@click.argument("file", type=click.File("rb"), metavar="FILE|-")
+@connection_options
+def sign(file: BinaryIO, connection: Connection) -> None:
+    """Signs one transaction and prints it as JSON, without sending it.
+
+    FILE has one line, as for `tx submit`. No node is asked. Post the output to a mirror within five
+    minutes (docs/rest.md). Whoever has it can send it, but it takes effect only once.
+    """
+    print_json(transaction_pb2.SignedTransaction.FromString(sign_line(file, connection).raw))
 
 
 @tx.command(example="twinledger tx status 64HEX --devnet D")

@@ -8,11 +8,11 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.methods import page_size
-from twinledger.node.services.proof_visibility import ProofVisibility
 from twinledger.proofs.building import reads as read_builder
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import history_claim, transaction_claim
 from twinledger.proofs.claims import Claim
+from twinledger.proofs.visibility import ProofVisibility
 from twinledger.v1 import ledger_service_pb2 as pb
 
 TRANSACTION_ID_BYTES: Final = 32
@@ -53,8 +53,7 @@ class PermittedClaims:
     def property(self, request: pb.PropertyClaim) -> Claim:
         """Returns the claim of one property or relationship, or of its absence."""
         twin_id, key = self._twin(request.twin_id), request.key.encode()
-        if not self.visibility.readable_keys(twin_id, [key]):
-            raise _denied("it is hidden from this identity")
+        self.visibility.require_leaf(twin_id, key)
         claim = self.builder.property_claim(twin_id, key, _height(request))
         self.visibility.require_no_neighbour(claim)
         return claim
@@ -94,8 +93,7 @@ class PermittedClaims:
         if location is None:
             raise _not_found(request.transaction_id)
         raw = self.builder.chain.transactions(location.height)[location.transaction_index]
-        sees = self.visibility.shows_transaction(location.height, location.transaction_index)
-        if not (sees or self.visibility.signed(raw)):
+        if not self.visibility.proves_outcome(location.height, location.transaction_index, raw):
             raise _not_found(request.transaction_id)
         return transaction_claim(self.builder, request.transaction_id)
 

@@ -10,10 +10,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.services.permitted_claims import PermittedClaims
-from twinledger.node.services.proof_visibility import ProofVisibility
+from twinledger.node.services.updates import stored_updates
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
+from twinledger.proofs.visibility import ProofVisibility
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import Location, UpdateLocation
@@ -86,7 +87,10 @@ class Proving:
         caller: Caller,
     ) -> pb.ProveResponse:
         builder = Builder(ProvenSnapshot(reader), self.paths, certificate.raw, under_size)
-        permitted = PermittedClaims(builder, ProofVisibility(visibility_of(caller, reader)))
+        visibility = ProofVisibility(
+            visibility_of(caller, reader), lambda height: stored_updates(reader.block(height))
+        )
+        permitted = PermittedClaims(builder, visibility)
         kind = request.WhichOneof("claim") or ""
         claim = permitted.claim(kind, getattr(request, kind))
         if not under_size:

@@ -4,18 +4,19 @@ A proof discloses more than its subject: the whole transaction around an update,
 an absent one. So some things that a caller may read are not proven to it. Nothing that it may not
 read is ever proven to it. The hashes of a neighbour are disclosed only for the empty periods of a
 series, without which no range of totals could be proven (decision 0036).
+
+A node asks before it builds a claim, and a mirror before it passes on a proof from its node.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import StateView
 from twinledger.ledger.trees.state_proof import End, StateProof
-from twinledger.node.services.updates import stored_updates
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import AbsentClaim, PropertyClaim, StateClaim
-from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.state_kinds import (
     Readers,
     StateLeafKind,
@@ -28,9 +29,15 @@ from twinledger.v1 import twin_service_pb2 as pb
 
 @dataclass(slots=True)
 class ProofVisibility:
-    """One caller's visibility, for proofs. Used in one thread, for one call."""
+    """One caller's visibility, for proofs. Used in one thread, for one call.
 
-    visibility: Visibility[ChainReader]
+    Attributes:
+        visibility: The caller's view of the newest state.
+        updates_in: Returns the updates of the block at a height, or raises PRUNED.
+    """
+
+    visibility: Visibility[StateView]
+    updates_in: Callable[[int], Iterable[pb.TwinUpdate]]
     _blocks: dict[int, dict[int, bool]] = field(default_factory=dict)
 
     def require_twin(self, twin_id: TwinId) -> None:
@@ -44,6 +51,11 @@ class ProofVisibility:
     def readable_keys(self, twin_id: TwinId, keys: Iterable[bytes]) -> list[bytes]:
         """Returns those keys of a twin's tree that the caller may read."""
         return [key for key in keys if self.visibility.reads_leaf(twin_id, key)]
+
+    def require_leaf(self, twin_id: TwinId, key: bytes) -> None:
+        """Raises ACCESS_DENIED unless the caller may read a key of a twin's tree."""
+        if not self.visibility.reads_leaf(twin_id, key):
+            raise _denied("it is hidden from this identity")
 
     def require_whole(self) -> None:
         """Raises ACCESS_DENIED unless the caller may read everything."""
@@ -92,7 +104,7 @@ class ProofVisibility:
     def _judge_block(self, height: int) -> dict[int, bool]:
         """Returns, for each transaction that updated twins, whether the caller may see it."""
         judged: dict[int, bool] = {}
-        for update in stored_updates(self.visibility.state.block(height)):
+        for update in self.updates_in(height):
             index = update.origin.cursor.index
             own = self.visibility.reader.identity in update.origin.authors
             seen = own or self._sees(update)
@@ -102,9 +114,10 @@ class ProofVisibility:
     def _sees(self, update: pb.TwinUpdate) -> bool:
         return self.knows(TwinId(update.twin_id)) and self.visibility.update(update) == update
 
-    def signed(self, transaction: bytes) -> bool:
-        """Returns whether the caller is an author of a transaction, and so knows all of it."""
-        return self.visibility.whole or self.visibility.reader.identity in _authors(transaction)
+    def proves_outcome(self, height: int, index: int, transaction: bytes) -> bool:
+        """Returns whether a transaction may be proven: the caller may read it, or is an author."""
+        reader = self.visibility.reader.identity
+        return self.shows_transaction(height, index) or reader in _authors(transaction)
 
 
 def _authors(raw: bytes) -> Sequence[str]:
