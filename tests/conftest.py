@@ -31,6 +31,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "full: takes long; runs only with --full")
+    # Few tests of devnets look at a mirror, and each start of one costs seconds.
+    os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
     settings.load_profile("full" if config.getoption("--full") else "quick")
     # A process that a shell starts in the background ignores interrupts, and so would every program
     # that a test starts and interrupts.

@@ -9,6 +9,6 @@ needs Linux (/proc).
 
 Read in this order: ``layout`` (the folder's files), ``creation`` (making the folder), ``process``
 (one node's process), ``status`` (asking the nodes), ``following`` (nodes that join and leave),
-``updating`` (saving those changes), ``failures`` (why a node stopped), ``control`` (up, kill,
-restart, down).
+``updating`` (saving those changes), ``failures`` (why a node stopped), ``mirror`` (the mirror's
+process), ``control`` (up, kill, restart, down).
 """

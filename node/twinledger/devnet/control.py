@@ -20,6 +20,8 @@ from twinledger.devnet.following import (
     with_running_nodes,
 )
 from twinledger.devnet.layout import DEFAULT_IDENTITY, FILE_NAME, Layout, NodeEntry, profile_path
+from twinledger.devnet.mirror import NAME as MIRROR
+from twinledger.devnet.mirror import MirrorProcess
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.devnet.updating import update_folder
@@ -92,6 +94,11 @@ class Devnet:
     def process(self, node: NodeEntry) -> NodeProcess:
         """Returns the process of a node."""
         return NodeProcess(self.layout.node_folder(node))
+
+    @property
+    def mirror(self) -> MirrorProcess:
+        """The process of its mirror."""
+        return MirrorProcess(self.layout.path)
 
     async def up(self, ready_seconds: float = READY_SECONDS) -> list[NodeView]:
         """Starts every node that is down; returns when those on the ledger follow one leader.
@@ -236,7 +243,7 @@ class Devnet:
         return _stop(self._running(self.layout.retired), STOP_SECONDS)
 
     def down(self, stop_seconds: float = STOP_SECONDS) -> DownReport:
-        """Sends SIGTERM to all running nodes at once, and kills those that do not stop in time."""
+        """Sends SIGTERM to the nodes and the mirror at once; kills those that stop too late."""
         known = self._running([*self.layout.nodes, *self.layout.retired])
         return _stop(known | _inside(self.layout.path), stop_seconds)
 
@@ -277,12 +284,16 @@ def _stop_encrypting(config: Path) -> None:
 
 
 def _inside(folder: Path, *, deleted: bool = False) -> dict[Process, str]:
-    """Returns the nodes that run in a devnet's folder, whether devnet.json lists them or not.
+    """Returns the mirror and the nodes that run in a devnet's folder, listed or not.
 
     With `deleted`, it returns only those whose data was deleted.
     """
     runs = (each for each in running_nodes() if each.folder.parent == folder / "nodes")
-    return {each.process: each.folder.name for each in runs if each.deleted or not deleted}
+    running = {each.process: each.folder.name for each in runs if each.deleted or not deleted}
+    mirror = MirrorProcess(folder)
+    if (process := mirror.find()) and not (deleted and mirror.folder.exists()):
+        running[process] = MIRROR
+    return running
 
 
 def _stop(running: Mapping[Process, str], stop_seconds: float) -> DownReport:

@@ -86,19 +86,36 @@ class NodeRun:
 def running_nodes() -> list[NodeRun]:
     """Returns every `node run` that this user may inspect."""
     runs = []
-    for name in filter(str.isdecimal, os.listdir("/proc")):  # noqa: PTH208 - called often
+    for pid in _process_ids():
         with suppress(OSError):  # it has exited meanwhile, or is another user's
-            if run := _node_run(int(name)):
+            if run := _node_run(pid):
                 runs.append(run)
     return runs
+
+
+def running_commands(program: Sequence[str]) -> list[tuple[Process, Path]]:
+    """Returns the Pythons whose arguments begin with these, each with its working folder."""
+    runs = []
+    for pid in _process_ids():
+        with suppress(OSError):  # it has exited meanwhile, or is another user's
+            if _arguments(pid)[1 : 1 + len(program)] == [*program] and (started := _start_of(pid)):
+                runs.append((Process(pid, started), _working_folder(pid)))
+    return runs
+
+
+def _process_ids() -> list[int]:
+    return [*map(int, filter(str.isdecimal, os.listdir("/proc")))]  # noqa: PTH208 - called often
+
+
+def _working_folder(pid: int) -> Path:
+    return Path(str(Path(f"/proc/{pid}/cwd").readlink()).removesuffix(_DELETED))
 
 
 def _node_run(pid: int) -> NodeRun | None:
     config = _config_of(_arguments(pid))
     if config is None or (started := _start_of(pid)) is None:
         return None
-    working = str(Path(f"/proc/{pid}/cwd").readlink()).removesuffix(_DELETED)
-    folder = Path(working, config).resolve().parent
+    folder = Path(_working_folder(pid), config).resolve().parent
     lock = _lock_of(pid)
     if lock is None:  # it is still starting
         return NodeRun(Process(pid, started), folder, folder / "data", deleted=False)
@@ -193,19 +210,7 @@ class NodeProcess:
         running = self.pid
         if running is not None:
             raise LedgerError(Code.DATA_IN_USE, f"{self.folder.name} runs as process {running}")
-        # Not os.posix_spawn: on the Pythons of conda it cannot begin a session.
-        with self.log.open("ab") as log:
-            child = subprocess.Popen(  # noqa: S603 - this Python, with our own arguments
-                [sys.executable, *program, "--config", self.config],
-                env=_environment(),
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                # So that Ctrl-C at the terminal reaches the devnet and not the node.
-                start_new_session=True,
-            )
-        # The node outlives `child`, which would warn of that; `_reap` waits for it instead.
-        pid, child.returncode = child.pid, 0
+        pid = start_detached([*program, "--config", str(self.config)], self.log)
         content = {"pid": pid, "started": _start_of(pid)}
         self._pid_file.write_text(json.dumps(content) + "\n", encoding="utf-8")
         return pid
@@ -238,25 +243,54 @@ class NodeProcess:
 
     def log_tail(self, bytes_max: int = _LOG_TAIL_BYTES) -> str:
         """Returns the end of the node's log."""
-        try:
-            with self.log.open("rb") as file:
-                file.seek(max(0, self.log.stat().st_size - bytes_max))
-                return file.read().decode(errors="replace")
-        except FileNotFoundError:
-            return ""
+        return log_tail(self.log, bytes_max)
 
     def _is_ours(self, pid: int) -> bool:
         try:
             arguments = _arguments(pid)
         except OSError:
             return False
-        # A process in the middle of exec has no command line yet; its start time must suffice.
+        # A process that is exiting has no command line any more; its start time must suffice.
         return not arguments or str(self.config) in arguments
 
 
+def start_detached(arguments: Sequence[str], log: Path, cwd: Path | None = None) -> int:
+    """Starts this Python in its own session, with its output in a log; returns its process id."""
+    # Not os.posix_spawn: on the Pythons of conda it cannot begin a session.
+    with log.open("ab") as output:
+        child = subprocess.Popen(  # noqa: S603 - this Python, with our own arguments
+            [sys.executable, *arguments],
+            cwd=cwd,
+            env=_environment(),
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            # So that Ctrl-C at the terminal reaches the devnet and not its processes.
+            start_new_session=True,
+        )
+    # The process outlives `child`, which would warn of that; `_reap` waits for it instead.
+    child.returncode = 0
+    # Until its exec is complete it has no arguments, by which it could be found.
+    with suppress(OSError):
+        while _start_of(child.pid) and not _arguments(child.pid):
+            time.sleep(_POLL_SECONDS)
+    return child.pid
+
+
+def log_tail(log: Path, bytes_max: int = _LOG_TAIL_BYTES) -> str:
+    """Returns the end of a log."""
+    try:
+        with log.open("rb") as file:
+            file.seek(max(0, log.stat().st_size - bytes_max))
+            return file.read().decode(errors="replace")
+    except FileNotFoundError:
+        return ""
+
+
 def _environment() -> dict[str, str]:
-    """Returns an environment in which the node imports the same sources as this process."""
-    return {**os.environ, "PYTHONPATH": os.pathsep.join(each for each in sys.path if each)}
+    """Returns an environment in which a child imports the same sources as this process."""
+    paths = (str(Path(each).absolute()) for each in sys.path if each)
+    return {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
 
 
 def _start_of(pid: int) -> str | None:

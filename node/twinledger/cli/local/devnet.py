@@ -16,6 +16,7 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY, json_option
 from twinledger.cli.shell.output import print_json, print_table, spinner
 from twinledger.devnet.control import (
+    READY_SECONDS,
     Devnet,
     DownReport,
     running_devnets,
@@ -24,6 +25,7 @@ from twinledger.devnet.control import (
 from twinledger.devnet.creation import NODES_MAX, create
 from twinledger.devnet.following import newest_state
 from twinledger.devnet.layout import FILE_NAME, Layout
+from twinledger.devnet.mirror import VARIABLE as MIRROR_VARIABLE
 from twinledger.devnet.status import NodeView, to_json
 from twinledger.devnet.updating import refresh_profile, update_folder
 from twinledger.ledger.catalogue.steps import Step
@@ -82,12 +84,21 @@ def devnet() -> None:
 @_DIR
 @click.option("--detach", is_flag=True, help="Return once it runs; else show it until Ctrl-C.")
 @click.option("--insecure", is_flag=True, help="For a new devnet: encrypt nothing.")
+@click.option(
+    "--mirror/--no-mirror",
+    default=True,
+    envvar=MIRROR_VARIABLE,
+    help=f"Start a mirror, which serves the web explorer. [environment: {MIRROR_VARIABLE}]",
+)
 @json_option
-def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: bool) -> None:
+def up(
+    nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bool, as_json: bool
+) -> None:
     """Creates a trial ledger, or starts it again, and waits until it is ready.
 
-    Without --detach it shows a live table and takes everything down on Ctrl-C. With --json it
-    prints what `devnet status --json` prints.
+    It prints the address at which a browser shows the ledger. Without --detach it shows a live
+    table and takes everything down on Ctrl-C. With --json it prints what `devnet status --json`
+    prints.
     """
     fresh = not (folder / FILE_NAME).exists()
     net = _open_or_create(folder, nodes, insecure)
@@ -98,6 +109,8 @@ def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: b
             net.stop_retired()
         if not fresh:
             _refresh(net.layout, views)
+        if mirror:
+            _start_mirror(net)
     except KeyboardInterrupt:
         _print_stopped(take_down(folder))
         raise
@@ -107,6 +120,16 @@ def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, as_json: b
         _print(net, views, as_json)
     if not detach:
         _show_until_interrupted(net.layout.path, live=live)
+
+
+def _start_mirror(net: Devnet) -> None:
+    """Starts the mirror; its failure is only a warning, because the ledger runs without it."""
+    try:
+        with spinner("Starting the mirror ..."):
+            net.mirror.start(net.layout)
+            net.mirror.wait(READY_SECONDS)
+    except LedgerError as error:
+        click.echo(f"The nodes run, but there is no explorer: {error.detail}", err=True)
 
 
 def _open_or_create(folder: Path, nodes: int | None, insecure: bool) -> Devnet:
@@ -219,7 +242,7 @@ def restart(name: str | None, rolling: bool, folder: Path, as_json: bool) -> Non
 @_DIR
 @json_option
 def down(folder: Path, as_json: bool) -> None:
-    """Stops every node; their data stays, and `devnet up` starts them again."""
+    """Stops every node and the mirror; their data stays for the next `devnet up`."""
     try:
         report = take_down(folder)
     except LedgerError:
@@ -269,7 +292,7 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
 def _print(net: Devnet, views: list[NodeView], as_json: bool) -> None:
     layout = net.layout
     if as_json:
-        print_json(to_json(layout, views))
+        print_json(to_json(layout, views) | {"mirror": net.mirror.url()})
         return
     click.echo(f"chain {layout.chain_id.hex()} in {layout.path}")
     unreported = (None,) * (len(_COLUMNS) - _COLUMNS.index("ELECTION"))
@@ -278,6 +301,8 @@ def _print(net: Devnet, views: list[NodeView], as_json: bool) -> None:
         for node in layout.retired
     ]
     print_table(_COLUMNS, [*map(_row, views), *retired])
+    if url := net.mirror.url():
+        click.echo(f"Explorer: {url}")
     for note in _notes(views):
         click.echo(note, err=True)
 
@@ -316,15 +341,16 @@ async def _follow(folder: Path, *, live: bool) -> None:
         await asyncio.Event().wait()
     with Live(console=Console(), auto_refresh=False) as display:
         while True:
-            _, views = await Devnet.open(folder).look()
+            net, views = await Devnet.open(folder).look()
             update_folder(folder, views)
-            display.update(_live_table(views), refresh=True)
+            display.update(_live_table(views, net.mirror.url()), refresh=True)
             await asyncio.sleep(_REFRESH_SECONDS)
 
 
-def _live_table(views: Sequence[NodeView]) -> Table:
+def _live_table(views: Sequence[NodeView], explorer: str | None = None) -> Table:
     """Returns the table of the nodes; lag is in blocks behind the highest applied height."""
-    table = Table(title="twinledger devnet", caption="Ctrl-C takes everything down")
+    title = f"twinledger devnet, explorer at {explorer}" if explorer else "twinledger devnet"
+    table = Table(title=title, caption="Ctrl-C takes everything down")
     for column in _LIVE_COLUMNS:
         table.add_column(column)
     highest = max((view.status.applied_height for view in views if view.status), default=0)

@@ -1,7 +1,12 @@
 """The command `twinledger demo water`."""
 
 import shutil
+import signal
+import sys
 import tempfile
+import threading
+import webbrowser
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -14,6 +19,7 @@ from twinledger.ledger.catalogue.steps import Step
 
 STEPS = 97
 STEPS_MIN = 4
+_CATCH_UP_SECONDS = 300.0
 
 
 @click.command(cls=ExampledCommand, example="twinledger demo water --dir water-demo")
@@ -30,9 +36,16 @@ STEPS_MIN = 4
     show_default=True,
     help="The number of 15-minute steps to send.",
 )
+@click.option(
+    "--explore/--no-explore",
+    default=None,
+    help="End in the web explorer, and run until Ctrl-C. [default: on a terminal]",
+)
 @json_option
 @click.pass_context
-def water(context: click.Context, folder: Path | None, steps: int, as_json: bool) -> None:
+def water(
+    context: click.Context, folder: Path | None, steps: int, explore: bool | None, as_json: bool
+) -> None:
     """Records a day of a real water network on four nodes, and crashes one midway.
 
     Starts four companies' nodes on this machine, makes a twin of every element of the network
@@ -43,23 +56,39 @@ def water(context: click.Context, folder: Path | None, steps: int, as_json: bool
     from rich.console import Console
 
     from twinledger.demos.water.report import show
-    from twinledger.demos.water.run import run_in
+    from twinledger.demos.water.run import demonstrated
 
+    if explore is None:
+        explore = sys.stdin.isatty() and sys.stdout.isatty() and not as_json
     workspace = folder or Path(tempfile.mkdtemp(prefix="twinledger-water-"))
     try:
-        result = run_in(workspace, steps, quiet=as_json)
+        with demonstrated(workspace, steps, quiet=as_json, mirror=explore) as (devnet, result):
+            if as_json:
+                print_json_line(result.to_json())
+            else:
+                show(result, Console())
+            if explore and not result.failures():
+                _explore(devnet.mirror.wait(_CATCH_UP_SECONDS, caught_up=True))
     except BaseException:
         _keep_or_remove(workspace, keep=True)
         raise
-    if as_json:
-        print_json_line(result.to_json())
-    else:
-        show(result, Console())
     _keep_or_remove(workspace, keep=folder is not None or bool(result.failures()))
     for failure in result.failures():
         click.echo(f"The demonstration failed: {failure}.", err=True)
     if result.failures():
         context.exit(1)
+
+
+def _explore(url: str) -> None:
+    """Opens the explorer, and returns on Ctrl-C or when the terminal is closed."""
+    with suppress(KeyboardInterrupt):
+        for number in (signal.SIGHUP, signal.SIGTERM):
+            signal.signal(number, signal.default_int_handler)
+        click.echo(f"The explorer shows this network at {url}", err=True)
+        click.echo("Ctrl-C stops it, and the four nodes.", err=True)
+        # Some browsers return only when their window is closed.
+        threading.Thread(target=webbrowser.open, args=[f"{url}/map"], daemon=True).start()
+        threading.Event().wait()
 
 
 def _keep_or_remove(workspace: Path, *, keep: bool) -> None:

@@ -2,7 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -176,12 +177,19 @@ def _loss(outage: Outage, timeline: Timeline) -> LeaderLoss:
     return LeaderLoss(outage.killed, outage.successor, without or 0.0, pause or 0.0)
 
 
-def run_in(folder: Path, steps: int, *, quiet: bool) -> Result:
-    """Creates a devnet in `folder`, runs the demonstration on it, and stops its nodes."""
-    devnet = Devnet(create(folder, len(MEMBERS), name="water of Net3"))
+@contextmanager
+def demonstrated(
+    folder: Path, steps: int, *, quiet: bool, mirror: bool
+) -> Iterator[tuple[Devnet, Result]]:
+    """Creates a devnet in `folder` and runs the demonstration on it; leaving stops the devnet."""
+    devnet = Devnet(create(folder, len(MEMBERS), name="Water network Net3"))
     try:
         with _progress(quiet) as progress:
-            return asyncio.run(run(devnet, steps, progress))
+            if mirror:
+                devnet.mirror.start(devnet.layout)
+                progress.console.print(f"Watch it in a browser: {devnet.mirror.url()}")
+            result = asyncio.run(run(devnet, steps, progress))
+        yield devnet, result
     finally:
         devnet.down()
 

@@ -1,0 +1,92 @@
+"""Starts and finds a devnet's mirror, which follows the default member's node as its admin.
+
+It has no file of its process id: it works in its folder, which /proc shows even after a move.
+"""
+
+import http.client
+import time
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from twinledger.devnet.creation import HOST, free_ports
+from twinledger.devnet.layout import Layout
+from twinledger.devnet.process import Process, log_tail, running_commands, start_detached
+from twinledger.files.user_files import errors_naming, read_file, replace_file
+from twinledger.ledger.errors import Code, LedgerError
+
+NAME: Final = "mirror"
+VARIABLE: Final = "TWINLEDGER_DEVNET_MIRROR"
+"""The variable that, set to 0, makes `devnet up` start no mirror."""
+
+_PROGRAM: Final = ("-m", "twinledger.cli", "mirror", "run")
+_POLL_SECONDS: Final = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorProcess:
+    """The mirror of the devnet in `devnet`, which may or may not be running."""
+
+    devnet: Path
+
+    @property
+    def folder(self) -> Path:
+        """The folder of its database and its log."""
+        return self.devnet / NAME
+
+    @property
+    def log(self) -> Path:
+        """Its log file, over all its runs."""
+        return self.folder / "mirror.log"
+
+    def find(self) -> Process | None:
+        """Returns its process; None when it is not running."""
+        folder = self.folder.resolve()
+        return next((each for each, cwd in running_commands(_PROGRAM) if cwd == folder), None)
+
+    def url(self) -> str | None:
+        """Returns the address of its explorer; None when it is not running."""
+        return self.find() and f"http://{self._address()}"
+
+    def start(self, layout: Layout) -> None:
+        """Starts it, unless it runs, and returns at once."""
+        if self.find():
+            return
+        with errors_naming(self.folder):
+            self.folder.mkdir(mode=0o700, exist_ok=True)
+        member = layout.default_member
+        node = next((each for each in layout.nodes if each.member == member), layout.nodes[0])
+        arguments = [*_PROGRAM, "--devnet", str(self.devnet), "--node", node.client_address]
+        arguments += ["--dir", str(self.folder), "--listen", self._address()]
+        start_detached(arguments, self.log, cwd=self.folder)
+
+    def wait(self, seconds: float, *, caught_up: bool = False) -> str:
+        """Waits until it serves, or also has its node's blocks; returns its explorer's address.
+
+        Raises:
+            LedgerError: CONNECTION_LOST, with the end of its log, if it stopped or is late.
+        """
+        deadline = time.monotonic() + seconds
+        while (url := self.url()) and time.monotonic() < deadline:
+            if self._answers("/readyz" if caught_up else "/healthz"):
+                return url
+            time.sleep(_POLL_SECONDS)
+        problem = f"was not ready within {seconds:g} s" if url else "stopped"
+        detail = f"the mirror {problem}; its log {self.log} ends: {log_tail(self.log).strip()}"
+        raise LedgerError(Code.CONNECTION_LOST, detail)
+
+    def _address(self) -> str:
+        """Returns HOST:PORT. The port is chosen once, so that bookmarks outlast a restart."""
+        file = self.folder / "address"
+        if not file.exists():
+            replace_file(file, f"{HOST}:{free_ports(1)[0]}\n".encode())
+        return read_file(file, Code.CONFIG_INVALID).decode(errors="replace").strip()
+
+    def _answers(self, path: str) -> bool:
+        try:
+            with closing(http.client.HTTPConnection(self._address(), timeout=5)) as connection:
+                connection.request("GET", path)
+                return connection.getresponse().status == http.HTTPStatus.OK
+        except (OSError, http.client.HTTPException):
+            return False
