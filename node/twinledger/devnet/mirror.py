@@ -47,7 +47,7 @@ class MirrorProcess:
 
     def url(self) -> str | None:
         """Returns the address of its explorer; None when it is not running."""
-        return self.find() and f"http://{self._address()}"
+        return f"http://{self._address()}" if self.find() else None
 
     def start(self, layout: Layout) -> None:
         """Starts it, unless it runs, and returns at once."""
