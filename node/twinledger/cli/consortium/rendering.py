@@ -19,7 +19,7 @@ from twinledger.consortium.governance.changes import (
     GrantNamespaces,
 )
 from twinledger.consortium.governance.plan import Plan, Quorums, change_value
-from twinledger.consortium.governance.proposals import Proposal, Status
+from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import holder_of
@@ -255,14 +255,6 @@ def _value_text(value: Any) -> str:
     return " ".join(value) if isinstance(value, list) else str(value)
 
 
-def _status_text(proposal: Proposal, ground: bytes | None, time_us: int) -> str:
-    if proposal.status is Status.OPEN and time_us > proposal.expires_at_us:
-        return "expired"
-    if proposal.status is Status.OPEN and ground not in (None, proposal.ground):
-        return "ground moved"
-    return str(proposal.status)
-
-
 def print_proposals(proposals: list[Proposal], ground: bytes | None, time_us: int) -> None:
     """Prints one proposal per line, and whether an open one can still pass.
 
@@ -276,7 +268,7 @@ def print_proposals(proposals: list[Proposal], ground: bytes | None, time_us: in
         [
             (
                 each.number,
-                _status_text(each, ground, time_us),
+                each.status_text(ground, time_us),
                 change_text(each.change),
                 each.proposer,
                 ", ".join(member for member, vote in each.votes.items() if vote),

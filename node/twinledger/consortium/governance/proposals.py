@@ -75,6 +75,14 @@ class Proposal:
         """How many members approve."""
         return sum(self.votes.values())
 
+    def status_text(self, ground: bytes | None, time_us: int) -> str:
+        """Returns its status, or why it cannot pass although open. `ground` is None if unknown."""
+        if self.status is Status.OPEN and time_us > self.expires_at_us:
+            return "expired"
+        if self.status is Status.OPEN and ground not in (None, self.ground):
+            return "ground moved"
+        return str(self.status)
+
     def encode(self) -> bytes:
         """Returns the canonical leaf."""
         votes: dict[str, CanonicalValue] = {str(m): vote for m, vote in self.votes.items()}

@@ -260,6 +260,7 @@ class Code(StrEnum):
 
     # Mirrors: questions.
     BAD_FILTER = "BAD_FILTER"
+    BAD_CURSOR = "BAD_CURSOR"
 
     # Mirrors: logins and requests.
     CROSS_SITE = "CROSS_SITE"

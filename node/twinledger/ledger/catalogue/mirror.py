@@ -34,6 +34,11 @@ MIRROR: dict[Code, Entry] = {
         "Write it as PATH=VALUE or PATH.OPERATOR=VALUE, for example pressure.gt=5.",
         INVALID,
     ),
+    Code.BAD_CURSOR: Entry(
+        "The cursor does not continue this list",
+        "Pass on the previous page's cursor unchanged, with the same question, or begin again.",
+        INVALID,
+    ),
     # Logins and requests.
     Code.CROSS_SITE: Entry(
         "The request comes from another site",

@@ -1,0 +1,308 @@
+"""The answers about twins and their values. Times are microseconds since 1970.
+
+A *key* names one part of a twin, as in access rules: ``reported/PATH``, ``desired/PATH``,
+``telemetry/SERIES`` or ``relationship/NAME/TARGET``.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Generic, TypeVar
+
+from twinledger.client.records.access import TwinPolicy
+from twinledger.client.records.receipts import Cursor
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.twins.commands import Command
+from twinledger.twins.records import Origin
+
+Item_co = TypeVar("Item_co", covariant=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Page(Generic[Item_co]):
+    """A part of a list.
+
+    Attributes:
+        items: Its entries.
+        next: The `after` of the next page, safe in a URL; None on the last page.
+        height: The height of this page and of all later ones.
+    """
+
+    items: tuple[Item_co, ...]
+    next: str | None
+    height: int
+
+
+@dataclass(frozen=True, slots=True)
+class Value:
+    """A property's value, or the last sample of a series.
+
+    Attributes:
+        key: The property or series.
+        value: The value.
+        time_us: Its effective time: a sample's own, else the device's, else the block's.
+        version: The twin's version that wrote it; None if the mirror lacks that block's body.
+        origin: The authors, the transaction and both clocks.
+        unit: Its unit according to the twin's model; empty if there is none.
+        label: Its display name in the twin's model; empty if there is none.
+    """
+
+    key: str
+    value: CanonicalValue
+    time_us: int
+    version: int | None
+    origin: Origin
+    unit: str = ""
+    label: str = ""
+
+    @property
+    def path(self) -> str:
+        """The key without its section."""
+        return self.key.partition("/")[2]
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the value keeps its type."""
+        return record_to_json(self, value=value_to_json(self.value))
+
+
+@dataclass(frozen=True, slots=True)
+class ListedTwin:
+    """A twin in a list.
+
+    Attributes:
+        values: The values of the chosen columns, by their names as given; absent ones are left out.
+    """
+
+    id: str
+    model: str
+    owner: str
+    version: int
+    retired: bool
+    values: Mapping[str, Value] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Point:
+    """One twin's value for a map: `key` says whether it is a property or a sample."""
+
+    key: str
+    value: CanonicalValue
+    time_us: int
+    version: int | None
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the value keeps its type."""
+        return record_to_json(self, value=value_to_json(self.value))
+
+
+@dataclass(frozen=True, slots=True)
+class SeriesSummary:
+    """A series: the number of its samples, the time of the first, and the last one."""
+
+    name: str
+    count: int
+    earliest_us: int
+    last: Value
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """A relationship; `version` is that of its source, as in `Value`."""
+
+    source_id: str
+    name: str
+    target_id: str
+    version: int | None
+    origin: Origin
+
+
+@dataclass(frozen=True, slots=True)
+class TwinDetail:
+    """All that an identity may read of a twin, at a height or at an effective time.
+
+    Attributes:
+        model_label: The model's display name; empty if there is none.
+        properties: Ordered by key.
+        series: Ordered by name.
+        commands: Its newest requests. In the past, only those that have not changed since.
+        outgoing: Its relationships, by name and target.
+        incoming: Relationships that point to it, by name and source.
+        more_incoming: Whether there are more of those than are listed.
+        policy: Its own rules, as they are now.
+        partial: Whether it has parts that this identity may not read.
+        height: The height at which it was read.
+        time_us: The effective time that was asked for, or None.
+    """
+
+    id: str
+    model: str
+    model_label: str
+    owner: str
+    version: int
+    retired: bool
+    successor: str | None
+    properties: tuple[Value, ...]
+    series: tuple[SeriesSummary, ...]
+    commands: tuple[Command, ...]
+    outgoing: tuple[Link, ...]
+    incoming: tuple[Link, ...]
+    more_incoming: bool
+    policy: TwinPolicy
+    partial: bool
+    height: int
+    time_us: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """The first and the last effective time of some values, both included."""
+
+    earliest_us: int
+    latest_us: int
+
+
+@dataclass(frozen=True, slots=True)
+class ModelInUse:
+    """A model or free label, and the number of visible twins that have it."""
+
+    model: str
+    label: str
+    twins: int
+
+
+@dataclass(frozen=True, slots=True)
+class Quantity:
+    """A property or series that twins have; `numeric` says whether any has a number there."""
+
+    key: str
+    numeric: bool
+    unit: str = ""
+    label: str = ""
+
+    @property
+    def path(self) -> str:
+        """The key without its section."""
+        return self.key.partition("/")[2]
+
+
+@dataclass(frozen=True, slots=True)
+class ValueChange:
+    """The effect of an update on a property, or on `model`, `owner`, `retired` or `successor`.
+
+    Attributes:
+        had_value: Whether there was a value before. If not, `old` is None.
+        removed: Whether there is none afterwards. If so, `new` is None.
+    """
+
+    key: str
+    old: CanonicalValue
+    new: CanonicalValue
+    had_value: bool
+    removed: bool
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the values keep their types."""
+        return record_to_json(self, old=value_to_json(self.old), new=value_to_json(self.new))
+
+
+@dataclass(frozen=True, slots=True)
+class HistoryEntry:
+    """An update, the words that follow its authors in a sentence, and the values it changed."""
+
+    update: TwinUpdate
+    sentence: str
+    changes: tuple[ValueChange, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class UpdateBatch:
+    """Updates in chain order.
+
+    Attributes:
+        updates: Those that the identity may read. There may be none although more follow.
+        cursor: Where to continue.
+        complete: Whether nothing more follows up to the height of the view.
+    """
+
+    updates: tuple[TwinUpdate, ...]
+    cursor: Cursor
+    complete: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """A sample of a series or an earlier value of a property, with the update that wrote it."""
+
+    time_us: int
+    value: CanonicalValue
+    version: int
+    authors: tuple[str, ...]
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the value keeps its type."""
+        return record_to_json(self, value=value_to_json(self.value))
+
+
+@dataclass(frozen=True, slots=True)
+class Bucket:
+    """The `count` numbers from `from_us` until before `to_us`. Other values do not count."""
+
+    from_us: int
+    to_us: int
+    count: int
+    min: float
+    max: float
+    sum: float
+    mean: float
+
+
+@dataclass(frozen=True, slots=True)
+class Chart:
+    """The numbers of a series or property in buckets of `every_us`; empty ones are left out."""
+
+    twin_id: str
+    key: str
+    unit: str
+    every_us: int
+    buckets: tuple[Bucket, ...]
+    height: int
+
+
+@dataclass(frozen=True, slots=True)
+class Reporters:
+    """The authors of the values in a period, by name.
+
+    Attributes:
+        complete: False if there are so many values that only the latest were examined.
+    """
+
+    authors: tuple[str, ...]
+    complete: bool
+
+
+@dataclass(frozen=True, slots=True)
+class RankedTwin:
+    """A twin with the statistics of its numbers in a period, and the span of its values there."""
+
+    id: str
+    model: str
+    owner: str
+    key: str
+    unit: str
+    count: int
+    min: float
+    max: float
+    sum: float
+    mean: float
+    span: Span
+    reporters: Reporters
+
+
+@dataclass(frozen=True, slots=True)
+class Ranking:
+    """The first twins by a statistic, of `total` that have numbers in the period."""
+
+    twins: tuple[RankedTwin, ...]
+    total: int
+    height: int

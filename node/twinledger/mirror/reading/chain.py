@@ -1,0 +1,172 @@
+"""Blocks and transactions, with the same rights as at a node.
+
+Every identity may read headers. A block's transactions are for admins and auditors; others get a
+transaction only if an identity of their member signed it.
+"""
+
+from dataclasses import dataclass
+from typing import Any, Final
+
+from sqlalchemy import Row, select
+
+from twinledger.client.records.chain import body_of
+from twinledger.ledger import names
+from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.receipt import Event, Outcome, Receipt
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.operations import describe
+from twinledger.v1.operation_pb2 import Operation
+
+_BLOCKS: Final = schema.blocks.c
+_TRANSACTIONS: Final = schema.transactions.c
+_TRANSACTION_ID_BYTES: Final = 32
+
+
+@dataclass(frozen=True, slots=True)
+class BlockSummary:
+    """A block without its transactions.
+
+    Attributes:
+        transactions: Their number; None if the mirror lacks the body or the reader may not see it.
+        certified_by: The members that signed a head above it.
+    """
+
+    height: int
+    time_us: int
+    hash: bytes
+    transactions: int | None
+    certified_by: tuple[str, ...]
+    header: BlockHeader
+
+
+@dataclass(frozen=True, slots=True)
+class Transaction:
+    """A transaction in a block.
+
+    Attributes:
+        code: The node's reason why it had no effect, which no proof covers; None if it had one.
+        operations: As they were signed; empty if the bytes are malformed.
+        sentences: For each operation, the words that follow its authors (`asked to`, if rejected).
+        events: Its effects, one for each operation.
+    """
+
+    transaction_id: bytes
+    height: int
+    index: int
+    block_time_us: int
+    authors: tuple[str, ...]
+    outcome: Outcome
+    code: str | None
+    operations: tuple[Operation, ...]
+    sentences: tuple[str, ...]
+    events: tuple[Event, ...]
+
+
+def blocks(view: View, *, limit: int = 100, after: str | None = None) -> Page[BlockSummary]:
+    """Returns blocks, the newest first."""
+    check_limit(limit)
+    paging = Paging.resume(view, after, "blocks", int)
+    query = select(schema.blocks).where(_BLOCKS.height <= paging.view.height)
+    if paging.position:
+        query = query.where(_BLOCKS.height < paging.position[0])
+    rows = view.rows(query.order_by(_BLOCKS.height.desc()).limit(limit + 1))
+    rows, last = split(rows, limit, lambda row: [row.height])
+    return paging.page([_summary(view, row) for row in rows], last)
+
+
+def block(view: View, height: int) -> BlockSummary:
+    """Returns one block, or raises BLOCK_NOT_FOUND."""
+    query = select(schema.blocks).where(_BLOCKS.height == height)
+    row = view.row(query) if 0 <= height <= view.height else None
+    if row is None:
+        raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {view.height}")
+    return _summary(view, row)
+
+
+def height_at(view: View, time_us: int) -> int:
+    """Returns the height of the last block at or before a time, or raises OUTSIDE_LEDGER."""
+    height = view.scalar(
+        select(_BLOCKS.height)
+        .where(_BLOCKS.time_us <= max(INT_MIN, min(time_us, INT_MAX)))
+        .order_by(_BLOCKS.time_us.desc(), _BLOCKS.height.desc())
+        .limit(1)
+    )
+    if height is None:
+        raise LedgerError(Code.OUTSIDE_LEDGER, "that time is before the ledger began")
+    return min(int(height), view.height)
+
+
+def transactions(
+    view: View, height: int, *, limit: int = 100, after: str | None = None
+) -> Page[Transaction]:
+    """Returns a block's transactions in order. Raises ACCESS_DENIED, BLOCK_NOT_FOUND or PRUNED."""
+    check_limit(limit)
+    if not view.visibility.whole:
+        raise LedgerError(Code.ACCESS_DENIED, "a block's transactions are for admins and auditors")
+    paging, summary = Paging.resume(view, after, ("block", height), int), block(view, height)
+    if summary.transactions is None:
+        raise LedgerError(Code.PRUNED, f"the mirror has only the header of block {height}")
+    (previous,) = paging.position or (-1,)
+    rows = view.rows(
+        select(schema.transactions)
+        .where(_TRANSACTIONS.height == height)
+        .where(_TRANSACTIONS.transaction_index > max(-1, min(previous, summary.transactions)))
+        .order_by(_TRANSACTIONS.transaction_index)
+        .limit(limit + 1)
+    )
+    rows, last = split(rows, limit, lambda row: [row.transaction_index])
+    return paging.page([_transaction(row, summary.time_us) for row in rows], last)
+
+
+def transaction(view: View, transaction_id: bytes) -> Transaction:
+    """Returns a transaction. Raises TRANSACTION_NOT_FOUND, also if the reader may not see it."""
+    if len(transaction_id) != _TRANSACTION_ID_BYTES:
+        raise LedgerError(Code.BAD_REQUEST, "a transaction id has 32 bytes")
+    row = view.row(
+        select(schema.transactions)
+        .where(_TRANSACTIONS.transaction_id == transaction_id.hex())
+        .where(_TRANSACTIONS.height <= view.height)
+        .order_by(_TRANSACTIONS.height, _TRANSACTIONS.transaction_index)
+        .limit(1)
+    )
+    if row is None or not (view.visibility.whole or _signed_by_own_member(view, row.authors)):
+        raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
+    return _transaction(row, block(view, row.height).time_us)
+
+
+def _signed_by_own_member(view: View, authors: str) -> bool:
+    members = (names.member_of(names.IdentityName(author)) for author in authors.split())
+    return view.reader.member in members
+
+
+def _summary(view: View, row: Row[Any]) -> BlockSummary:
+    return BlockSummary(
+        row.height,
+        row.time_us,
+        bytes.fromhex(row.hash),
+        row.transactions if view.visibility.whole else None,
+        tuple(row.certified_by.split()),
+        BlockHeader.decode(row.header),
+    )
+
+
+def _transaction(row: Row[Any], block_time_us: int) -> Transaction:
+    receipt, content = Receipt.decode(row.receipt), body_of(row.signed)
+    operations = () if content is None else tuple(content[1].operations)
+    return Transaction(
+        transaction_id=receipt.transaction_id,
+        height=row.height,
+        index=row.transaction_index,
+        block_time_us=block_time_us,
+        authors=tuple(row.authors.split()),
+        outcome=receipt.outcome,
+        code=row.code,
+        operations=operations,
+        sentences=tuple(describe(each, done=receipt.committed) for each in operations),
+        events=receipt.events,
+    )

@@ -1,0 +1,188 @@
+"""Reads filters on twins, from a URL's parameters or from a search box.
+
+    model=M  owner=O  retired=true  id=TEXT     the twin's own fields; `id` is a part of the id
+    PATH=V   PATH.OPERATOR=V                    its values
+
+A bare PATH means the reported property or, where a twin has none, the last sample of that series.
+``reported/PATH``, ``desired/PATH`` and ``telemetry/PATH`` mean exactly one of them, so
+``reported/model=X`` is about a property, and ``size.gt.eq=5`` about one that is named ``size.gt``.
+"""
+
+import json
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import Final, TypeAlias
+
+from twinledger.ledger import json_form, names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.ledger.names import Section
+from twinledger.ledger.untrusted import excerpt
+from twinledger.twins.access_rules import TELEMETRY
+
+CONDITIONS_MAX: Final = 10
+_TEXT_LENGTH_MAX: Final = 1_000
+_SECTIONS: Final = (Section.REPORTED.value, Section.DESIRED.value, TELEMETRY)
+_FIELDS: Final = ("id", "model", "owner", "retired")
+UNSTORABLE: Final = re.compile("[\0\ud800-\udfff]")
+_TERM: Final = re.compile(
+    r'(?P<name>[^\s=<>!~]+)\s*(?P<sign>[<>!]=|[=<>~])\s*(?P<value>"(?:[^"\\]|\\.)*"|\S*)'
+    r"|(?P<word>\S+)"
+)
+
+Operand: TypeAlias = bool | int | float | str
+
+
+class Operator(StrEnum):
+    """A test of a value. Only ``exists=false`` matches a twin that has no value."""
+
+    EQ = "eq"
+    NE = "ne"
+    GT = "gt"
+    GTE = "gte"
+    LT = "lt"
+    LTE = "lte"
+    CONTAINS = "contains"
+    EXISTS = "exists"
+
+
+_SIGNS: Final = {"=": "", "!=": ".ne", ">": ".gt", ">=": ".gte", "<": ".lt", "<=": ".lte"} | {
+    "~": ".contains"
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """A test of the value at a path. Numbers are compared with numbers, texts with texts."""
+
+    path: str
+    operator: Operator
+    operand: Operand
+
+
+@dataclass(frozen=True, slots=True)
+class Filter:
+    """The twins that meet all of some requirements. Make it with `parse` or `parse_search`.
+
+    Attributes:
+        id_parts: Texts that the id contains, in any case.
+    """
+
+    model: str | None = None
+    owner: str | None = None
+    retired: bool | None = None
+    id_parts: tuple[str, ...] = ()
+    conditions: tuple[Condition, ...] = ()
+
+
+EVERY_TWIN: Final = Filter()
+
+
+def keys_of(path: str) -> tuple[str, ...]:
+    """Returns the keys that a path may mean, the preferred one first. Raises BAD_FILTER."""
+    section, slash, rest = path.partition("/")
+    explicit = bool(slash) and section in _SECTIONS
+    try:
+        names.path(rest if explicit else path, PATH_DEPTH_MAX)
+    except LedgerError:
+        raise LedgerError(Code.BAD_FILTER, f"{excerpt(path)} is not a path") from None
+    return (path,) if explicit else (f"{Section.REPORTED}/{path}", f"{TELEMETRY}/{path}")
+
+
+def parse(parameters: Iterable[tuple[str, str]]) -> Filter:
+    """Reads pairs such as ``("pressure.gt", "5")``, or raises BAD_FILTER."""
+    result = EVERY_TWIN
+    for name, text in parameters:
+        if len(text) > _TEXT_LENGTH_MAX:
+            raise _refusal(name, f"a value has at most {_TEXT_LENGTH_MAX:,} characters")
+        if name in _FIELDS:
+            result = _with_field(result, name, _storable(name, text))
+        else:
+            result = replace(result, conditions=(*result.conditions, _condition(name, text)))
+        if len(result.conditions) + len(result.id_parts) > CONDITIONS_MAX:
+            raise LedgerError(Code.BAD_FILTER, f"it has more than {CONDITIONS_MAX} conditions")
+    return result
+
+
+def search_terms(text: str) -> list[tuple[str, str]]:
+    """Returns the pairs of a search such as ``pump flow>5 status="on hold"``, for `parse`.
+
+    A bare word is a part of the id. ``~`` stands for `contains`. Raises BAD_FILTER.
+    """
+    if len(text) > _TEXT_LENGTH_MAX:
+        raise LedgerError(Code.BAD_FILTER, f"it has more than {_TEXT_LENGTH_MAX:,} characters")
+    pairs = []
+    for term in _TERM.finditer(text):
+        if term["word"]:
+            pairs.append(("id", term["word"]))
+        elif term["name"] in _FIELDS and term["sign"] == "=" and term["value"].startswith('"'):
+            pairs.append((term["name"], str(_operand(term["name"], term["value"]))))
+        else:
+            pairs.append((term["name"] + _SIGNS[term["sign"]], term["value"]))
+    return pairs
+
+
+def parse_search(text: str) -> Filter:
+    """Reads the text of a search box (see `search_terms`), or raises BAD_FILTER."""
+    return parse(search_terms(text))
+
+
+def _with_field(before: Filter, name: str, text: str) -> Filter:
+    if name == "id":
+        return replace(before, id_parts=(*before.id_parts, text))
+    if getattr(before, name) is not None:
+        raise _refusal(name, "it is given twice")
+    if name == "retired":
+        return replace(before, retired=_truth(name, text))
+    return replace(before, model=text) if name == "model" else replace(before, owner=text)
+
+
+def _condition(name: str, text: str) -> Condition:
+    path, dot, ending = name.rpartition(".")
+    if not dot or ending not in set(Operator):
+        path, ending = name, Operator.EQ
+    if path in _FIELDS:
+        raise _refusal(name, f"write {path}=VALUE, or reported/{name} for a property")
+    keys_of(path)
+    operator = Operator(ending)
+    if operator is Operator.EXISTS:
+        return Condition(path, operator, _truth(name, text))
+    operand = _operand(name, text)
+    if operator is Operator.CONTAINS and not isinstance(operand, str):
+        operand = text
+    if isinstance(operand, bool) and operator not in (Operator.EQ, Operator.NE):
+        raise _refusal(name, "true and false have no order")
+    return Condition(path, operator, operand)
+
+
+def _operand(name: str, text: str) -> Operand:
+    """Reads a number, true, false or a quoted text as JSON. Anything else is a text as it is."""
+    try:
+        json.loads(text, parse_int=str)  # only the syntax matters here
+    except (ValueError, RecursionError):
+        return _storable(name, text)
+    try:
+        value = json_form.value_from_json(json_form.parse(text))
+    except LedgerError as error:
+        raise _refusal(name, error.message.removesuffix(".")) from None
+    if not isinstance(value, bool | int | float | str):
+        raise _refusal(name, "only numbers, texts, true and false can be compared")
+    return _storable(name, value) if isinstance(value, str) else value
+
+
+def _storable(name: str, text: str) -> str:
+    if UNSTORABLE.search(text):
+        raise _refusal(name, "a text cannot be searched for U+0000 or half a character")
+    return text
+
+
+def _truth(name: str, text: str) -> bool:
+    if text not in ("true", "false"):
+        raise _refusal(name, "it is true or false")
+    return text == "true"
+
+
+def _refusal(name: str, reason: str) -> LedgerError:
+    return LedgerError(Code.BAD_FILTER, f"{excerpt(name)}: {reason}")

@@ -1,0 +1,105 @@
+"""The ledger at one height, as one identity may see it. Every question takes such a view."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Self
+
+from sqlalchemy import Connection, Executable, Row, select
+from twinledger.mirror.database.state import StoredState
+
+from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database import schema
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.visibility import Visibility
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """One snapshot of the database, and who reads it.
+
+    Attributes:
+        connection: The snapshot.
+        visibility: The reader's rights. They are always those of now, also for an earlier height.
+        height: The height that questions are about.
+        newest_height: The height of the state tables.
+        history_from: The first height from which no block's body is missing.
+    """
+
+    connection: Connection
+    visibility: Visibility[StoredState]
+    height: int
+    newest_height: int
+    history_from: int
+
+    @classmethod
+    def open(cls, connection: Connection, identity: str, now_us: int) -> Self:
+        """Returns an identity's view of the newest height.
+
+        Raises:
+            LedgerError: MIRROR_NOT_READY, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or
+                IDENTITY_NOT_VALID.
+        """
+        mirror, blocks = schema.mirror.c, schema.blocks.c
+        position = connection.execute(
+            select(mirror.height, mirror.history_from, blocks.time_us).where(
+                blocks.height == mirror.height
+            )
+        ).first()
+        if position is None:
+            raise LedgerError(Code.MIRROR_NOT_READY)
+        height, history_from, block_time_us = position
+        state, time_us = StoredState(connection), max(now_us, block_time_us)
+        reader = find_identity(state, names.identity(identity))
+        if reader is None:
+            raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)
+        if reader.revoked:
+            raise LedgerError(Code.IDENTITY_REVOKED, identity)
+        if not reader.valid_at(time_us):
+            raise LedgerError(Code.IDENTITY_NOT_VALID, identity)
+        visibility = Visibility(state, reader, time_us)
+        first = height + 1 if history_from is None else history_from
+        return cls(connection, visibility, height, height, first)
+
+    @property
+    def reader(self) -> IdentityRecord:
+        """The identity that asks."""
+        return self.visibility.reader
+
+    @property
+    def state(self) -> StoredState:
+        """The newest agreed state, with no regard to rights."""
+        return self.visibility.state
+
+    @property
+    def is_past(self) -> bool:
+        """Whether the state tables are ahead of `height`."""
+        return self.height < self.newest_height
+
+    def at(self, height: int) -> Self:
+        """Returns the view of another height, or raises HEIGHT_NOT_REACHED or PRUNED."""
+        if height > self.newest_height:
+            raise LedgerError(Code.HEIGHT_NOT_REACHED, f"the newest height is {self.newest_height}")
+        if height < 0:
+            raise LedgerError(Code.BAD_REQUEST, "heights begin at 0")
+        oldest = min(self.history_from, self.newest_height)
+        if height < oldest:
+            raise LedgerError(Code.PRUNED, f"the oldest height that the mirror has is {oldest}")
+        return replace(self, height=height)
+
+    def twin(self, twin_id: str) -> TwinRecord:
+        """Returns a twin's newest record. Raises TWIN_NOT_FOUND, also for a hidden twin."""
+        return self.visibility.load(names.twin_id(twin_id))
+
+    def rows(self, statement: Executable) -> Sequence[Row[Any]]:
+        """Returns all rows of a query."""
+        return self.connection.execute(statement).all()
+
+    def row(self, statement: Executable) -> Row[Any] | None:
+        """Returns the first row of a query, or None."""
+        return self.connection.execute(statement).first()
+
+    def scalar(self, statement: Executable) -> Any:
+        """Returns the first column of a query's first row, or None."""
+        return self.connection.execute(statement).scalar()
