@@ -26,7 +26,7 @@ from twinledger.client.wire import PAGE_SIZE, Value, microseconds, stated_micros
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import twin_id_prefix
-from twinledger.queries.trace import Direction
+from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
 from twinledger.twins.range_totals import Totals, check_range
 from twinledger.twins.totals import CALENDAR_END_US, HOUR_US
@@ -466,12 +466,13 @@ class Twins:
         *,
         max_depth: Count = 10,
         names: Iterable[str] = (),
-        max_twins: Count = 10_000,
+        max_twins: Count = MAX_TWINS,
         timeout_seconds: Seconds | None = None,
     ) -> Trace:
         """Returns the twins reachable over relationships, or only over those in `names`, if any.
 
-        Each twin and relationship is proven; completeness and `truncated` are not.
+        Each twin and relationship is proven; completeness and `truncated` are not. A node reads at
+        most 1,000 twins and 10,000 relationships; a mirror answers more (``docs/graphs.md``).
         """
         request = twin_service_pb2.TraceRequest(
             twin_id=twin_id,

@@ -1,12 +1,19 @@
-"""Trace: the twins upstream or downstream of a twin, nearest first."""
+"""Trace: the twins upstream or downstream of a twin, nearest first.
+
+A node answers it so that a client knows what to have proven. Its cost has a fixed ceiling; larger
+questions go to a mirror (decision 0044).
+"""
 
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
+from itertools import islice
 from typing import NamedTuple
 
 MAX_DEPTH = 1_000
-MAX_TWINS = 100_000
+MAX_TWINS = 1_000
+MAX_READ = 10_000
+"""How many relationships one trace reads, whether or not it follows them."""
 
 TwinId = str
 
@@ -35,7 +42,7 @@ class Edge(NamedTuple):
 class Neighbourhood:
     """The neighbourhood that a trace reached.
 
-    It does not depend on the order in which an edge source returns its edges.
+    Unless `MAX_READ` was reached, it does not depend on the order of an edge source's edges.
     """
 
     depths: dict[TwinId, int]
@@ -43,7 +50,7 @@ class Neighbourhood:
     relationships: list[Edge]
     """Every relationship between two of the twins, in the order in which it was visited."""
     truncated: bool
-    """True if a relationship leads to a twin that a limit left out."""
+    """True if a limit left out a twin, or a relationship was left unread."""
 
 
 def trace(
@@ -54,6 +61,7 @@ def trace(
     max_twins: int,
     outgoing: EdgeSource,
     incoming: EdgeSource,
+    visible: Callable[[Edge], bool],
 ) -> Neighbourhood:
     """Follows relationships breadth first from a twin.
 
@@ -66,6 +74,7 @@ def trace(
             the smallest ids of that level stay.
         outgoing: The (name, target) pairs that leave a twin.
         incoming: The (name, source) pairs that arrive at a twin.
+        visible: Whether the caller may see a relationship and both of its twins.
 
     Raises:
         ValueError: max_depth or max_twins is out of range.
@@ -73,17 +82,28 @@ def trace(
     if not 0 <= max_depth <= MAX_DEPTH:
         raise ValueError(f"max_depth must lie between 0 and {MAX_DEPTH}, not {max_depth}")
     if not 1 <= max_twins <= MAX_TWINS:
-        raise ValueError(f"max_twins must lie between 1 and {MAX_TWINS}, not {max_twins}")
+        raise ValueError(
+            f"max_twins must lie between 1 and {MAX_TWINS}, not {max_twins}; "
+            "a mirror answers larger questions"
+        )
     downstream = direction is Direction.DOWNSTREAM
+    read = 0
 
     def edges_of(twin: TwinId) -> list[Edge]:
-        if downstream:
-            edges = {Edge(twin, name, other) for name, other in outgoing(twin)}
-        else:
-            edges = {Edge(other, name, twin) for name, other in incoming(twin)}
-        return sorted(edge for edge in edges if not names or edge.name in names)
+        nonlocal read
+        if read > MAX_READ:
+            return []
+        pairs = list(islice((outgoing if downstream else incoming)(twin), MAX_READ + 1 - read))
+        read += len(pairs)
+        edges = {
+            Edge(twin, name, other) if downstream else Edge(other, name, twin)
+            for name, other in pairs
+            if not names or name in names
+        }
+        return sorted(filter(visible, edges))
 
-    return _walk(edges_of, start, downstream, max_depth, max_twins)
+    result = _walk(edges_of, start, downstream, max_depth, max_twins)
+    return replace(result, truncated=True) if read > MAX_READ else result
 
 
 def _walk(

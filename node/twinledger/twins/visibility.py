@@ -110,6 +110,15 @@ class Visibility(Generic[State_co]):
         """Returns whether the caller may read one relationship of a twin."""
         return self.reads_kind(RELATIONSHIP, twin_id, f"{RELATIONSHIPS}/{name}/{target_id}")
 
+    def follows(self, source_id: str, name: str, target_id: str) -> bool:
+        """Returns whether the caller may read a relationship and see both of its twins."""
+        source = TwinId(source_id)
+        return self.whole or (
+            self.relates(source, name, target_id)
+            and self.knows(source)
+            and self.knows(TwinId(target_id))
+        )
+
     def reads_series(self, twin_id: TwinId, series: str) -> bool:
         """Returns whether the caller may read one series of a twin."""
         return self.reads_kind(SERIES, twin_id, series_leaf_key(series))

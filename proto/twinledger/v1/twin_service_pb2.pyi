@@ -745,7 +745,7 @@ class TraceRequest(google.protobuf.message.Message):
     max_depth: builtins.int
     """How many steps at most, 1 to 1,000. 0 means 10."""
     max_twins: builtins.int
-    """Stop after this many twins, 1 to 100,000. 0 means 10,000."""
+    """Stop after this many twins, 1 to 1,000. 0 means 1,000."""
     @property
     def names(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """Follow only relationships of these names. Empty: all."""
@@ -826,7 +826,7 @@ class TraceResponse(google.protobuf.message.Message):
     TRUNCATED_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     truncated: builtins.bool
-    """True when max_twins or max_depth cut the search short."""
+    """True when max_twins, max_depth or the limit of 10,000 relationships read cut the search short."""
     height: builtins.int
     """The height it was read at."""
     @property

@@ -112,7 +112,7 @@ class TwinServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def Trace(self, request, context):
-        """The twins upstream or downstream of a twin.
+        """Up to 1,000 twins upstream or downstream of a twin. A mirror answers larger questions.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -51,7 +51,7 @@ class TwinServiceStub:
         twinledger.v1.twin_service_pb2.TraceRequest,
         twinledger.v1.twin_service_pb2.TraceResponse,
     ]
-    """The twins upstream or downstream of a twin."""
+    """Up to 1,000 twins upstream or downstream of a twin. A mirror answers larger questions."""
 
     Watch: grpc.UnaryStreamMultiCallable[
         twinledger.v1.twin_service_pb2.WatchRequest,
@@ -106,7 +106,7 @@ class TwinServiceAsyncStub:
         twinledger.v1.twin_service_pb2.TraceRequest,
         twinledger.v1.twin_service_pb2.TraceResponse,
     ]
-    """The twins upstream or downstream of a twin."""
+    """Up to 1,000 twins upstream or downstream of a twin. A mirror answers larger questions."""
 
     Watch: grpc.aio.UnaryStreamMultiCallable[
         twinledger.v1.twin_service_pb2.WatchRequest,
@@ -171,7 +171,7 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.twin_service_pb2.TraceRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.twin_service_pb2.TraceResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.TraceResponse]]:
-        """The twins upstream or downstream of a twin."""
+        """Up to 1,000 twins upstream or downstream of a twin. A mirror answers larger questions."""
 
     @abc.abstractmethod
     def Watch(

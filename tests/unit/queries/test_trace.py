@@ -2,13 +2,13 @@
 
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from twinledger.queries.trace import Direction, Edge, Neighbourhood, trace
+from twinledger.queries.trace import MAX_READ, Direction, Edge, Neighbourhood, trace
 
 TWINS = [f"t{number}" for number in range(8)]
 EDGES = st.sets(
@@ -47,7 +47,8 @@ def ask(
     names: tuple[str, ...] = (),
     max_twins: int = 1_000,
 ) -> Neighbourhood:
-    return trace(start, direction, max_depth, names, max_twins, graph.outgoing, graph.incoming)
+    sources = graph.outgoing, graph.incoming
+    return trace(start, direction, max_depth, names, max_twins, *sources, lambda _: True)
 
 
 def naive_depths(
@@ -126,11 +127,27 @@ def test_a_chain_that_ends_at_the_last_level_is_not_truncated() -> None:
     assert ask(Graph(chain(3)), start="n00000", max_depth=2).truncated
 
 
+@pytest.mark.parametrize(("names", "visible"), [((), False), (("other",), True)])
+def test_relationships_that_are_not_followed_cannot_make_a_trace_expensive(
+    names: tuple[str, ...], visible: bool
+) -> None:
+    read = list[int]()
+
+    def crowd(_twin: str) -> Iterator[tuple[str, str]]:
+        for number in range(3 * MAX_READ):
+            read.append(number)
+            yield "feeds", f"t{number}"
+
+    result = trace("hub", Direction.UPSTREAM, 5, names, 10, crowd, crowd, lambda _: visible)
+    assert result == Neighbourhood({"hub": 0}, [], truncated=True)
+    assert len(read) == MAX_READ + 1
+
+
 def test_a_twin_nobody_relates_to_is_alone_in_its_trace() -> None:
     assert ask(Graph([]), start="lonely") == Neighbourhood({"lonely": 0}, [], truncated=False)
 
 
-@pytest.mark.parametrize(("max_depth", "max_twins"), [(-1, 5), (1_001, 5), (5, 0), (5, 100_001)])
+@pytest.mark.parametrize(("max_depth", "max_twins"), [(-1, 5), (1_001, 5), (5, 0), (5, 1_001)])
 def test_limits_out_of_range_are_refused(max_depth: int, max_twins: int) -> None:
     with pytest.raises(ValueError, match="must lie between"):
         ask(Graph([]), max_depth=max_depth, max_twins=max_twins)

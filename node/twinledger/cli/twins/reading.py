@@ -285,7 +285,11 @@ def trace(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Follows a twin's relationships and shows the twins reached, nearest first."""
+    """Follows a twin's relationships and shows the twins reached, nearest first.
+
+    Each is proven, and there are at most 1,000. For more, and for impact, paths, cycles and parts
+    lists, ask a mirror (docs/graphs.md).
+    """
     result = connection.run(
         lambda ledger: ledger.twins.trace(
             twin_id, Direction(direction), max_depth=depth, names=names
@@ -297,7 +301,9 @@ def trace(
     for twin in result.twins:
         click.echo("  " * twin.depth + twin.id + (f"  ({twin.model})" if twin.model else ""))
     if result.truncated:
-        click.echo("... and maybe more: beyond --depth, or changed and not certified yet", err=True)
+        click.echo(
+            "... and maybe more: beyond --depth or 1,000 twins, or not certified yet", err=True
+        )
 
 
 @click.command(

@@ -45,7 +45,7 @@ from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.roles import Role
-from twinledger.queries.trace import Direction
+from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.commands import Command
 from twinledger.twins.models import ModelRecord
@@ -471,7 +471,7 @@ class SyncTwins:
         *,
         max_depth: Count = 10,
         names: Iterable[str] = (),
-        max_twins: Count = 10000,
+        max_twins: Count = MAX_TWINS,
         timeout_seconds: Seconds | None = None,
     ) -> Trace:
         """Returns the twins reachable over relationships, or only over those in `names`, if any.

@@ -76,7 +76,7 @@ async def read_as(
     levels: list[list[str]] = [[] for _ in range(1 + max(twin.depth for twin in trace.twins))]
     for twin in trace.twins:
         levels[twin.depth].append(twin.id)
-    return tuple(history), Downstream(pump, tuple(tuple(level) for level in levels))
+    return tuple(history), Downstream(pump, tuple(map(tuple, levels)), trace.truncated)
 
 
 def _level(update: TwinUpdate) -> LevelReading:

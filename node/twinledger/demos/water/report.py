@@ -88,7 +88,8 @@ def _spread(count: int) -> list[int]:
 
 
 def _trace(downstream: Downstream) -> Table:
-    table = _table(f"What lies downstream of {downstream.twin_id}: {downstream.count} twins")
+    count = f"{'at least ' if downstream.truncated else ''}{downstream.count}"
+    table = _table(f"What lies downstream of {downstream.twin_id}: {count} twins")
     table.add_column("steps", justify="right")
     table.add_column("twins")
     for depth, level in enumerate(downstream.levels[:_TRACE_LEVELS]):

@@ -31,6 +31,7 @@ class Downstream:
 
     twin_id: str
     levels: tuple[tuple[str, ...], ...]
+    truncated: bool = False
 
     @property
     def count(self) -> int:

@@ -25,7 +25,7 @@ from twinledger.node.ordering.feed import Feed
 from twinledger.node.services.rendering import summary_message, totals_message, twin_message
 from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
 from twinledger.node.services.watchers import Watcher, Watchers
-from twinledger.queries.trace import Direction, trace
+from twinledger.queries.trace import MAX_TWINS, Direction, trace
 from twinledger.storage.chain.past import PastLeaves
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader
@@ -57,7 +57,6 @@ _GROUNDS: Final = {
     Ground.CLOSED: pb.GROUND_CLOSED,
 }
 _DEFAULT_DEPTH: Final = 10
-_DEFAULT_TWINS: Final = 10_000
 _DIRECTIONS: Final = {
     pb.DIRECTION_DOWNSTREAM: Direction.DOWNSTREAM,
     pb.DIRECTION_UPSTREAM: Direction.UPSTREAM,
@@ -414,9 +413,10 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
                 direction,
                 request.max_depth or _DEFAULT_DEPTH,
                 frozenset(request.names),
-                request.max_twins or _DEFAULT_TWINS,
-                lambda twin_id: _outgoing(visibility, TwinId(twin_id)),
-                lambda twin_id: _incoming(visibility, TwinId(twin_id)),
+                request.max_twins or MAX_TWINS,
+                lambda twin_id: _outgoing(state, twin_id),
+                state.incoming,
+                lambda edge: visibility.follows(*edge),
             )
         except ValueError as error:
             raise LedgerError(Code.BAD_REQUEST, str(error)) from error
@@ -431,18 +431,8 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
         )
 
 
-def _outgoing(visibility: Visibility[ChainReader], twin_id: TwinId) -> Iterable[tuple[str, str]]:
-    """Returns the relationships that the caller may read and whose targets it may see."""
-    edges = visibility.relationships(twin_id, relationships(visibility.state, twin_id))
-    return ((edge.name, edge.target_id) for edge in edges if visibility.knows(edge.target_id))
-
-
-def _incoming(visibility: Visibility[ChainReader], twin_id: TwinId) -> Iterable[tuple[str, str]]:
-    return (
-        (name, source)
-        for name, source in visibility.state.incoming(twin_id)
-        if visibility.relates(TwinId(source), name, twin_id) and visibility.knows(TwinId(source))
-    )
+def _outgoing(state: ChainReader, twin_id: str) -> Iterable[tuple[str, str]]:
+    return ((each.name, each.target_id) for each in relationships(state, TwinId(twin_id)))
 
 
 def _traced_twin(state: ChainReader, twin_id: str, depth: int) -> pb.TracedTwin:
