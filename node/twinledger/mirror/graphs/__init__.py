@@ -1,1 +1,8 @@
-"""Answers questions about relationships, with networkx."""
+"""Answers questions about relationships, with networkx.
+
+Only the part of the network that a question needs is loaded, and only what the asking identity may
+see. ``docs/graphs.md`` describes the questions for users.
+
+Read in this order: `answers` (the limits of a question, and its result), `questions`, `loading`
+(level by level from the tables), then `formats` (GraphML and SVG) and `layout`.
+"""

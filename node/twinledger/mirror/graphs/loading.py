@@ -1,0 +1,220 @@
+"""Loads relationships from the tables, one level of a breadth-first search at a time.
+
+A relationship counts only if the reader may read it and may see both of its twins. Hidden ones
+use up no limit but time, so that a cut answer does not betray them.
+
+The past needs no replay. A relationship existed at a moment if the table `relationships` has it
+from before that moment, or if `changes` shows that it was removed only afterwards.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from enum import Flag, auto
+from typing import Any, Final, Self, TypeAlias
+
+from sqlalchemy import ColumnElement, FromClause, Select, and_, bindparam, func, select, true
+
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database import schema
+from twinledger.mirror.graphs import answers
+from twinledger.mirror.graphs.answers import Cut, Scope
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import RELATIONSHIPS
+
+Edge: TypeAlias = tuple[str, str, str]
+"""A relationship's source, name and target."""
+
+_BATCH: Final = 500
+"""How many twins one query asks about, and how many rows are fetched at once."""
+_TABLE: Final = schema.relationships
+_SOURCE, _TARGET = 0, 2
+"""The positions of the two ends in an `Edge`."""
+
+
+class Direction(Flag):
+    """The direction in which relationships are followed."""
+
+    DOWN = auto()
+    UP = auto()
+    BOTH = DOWN | UP
+
+
+class Search:
+    """The part of the network that one question has loaded.
+
+    Attributes:
+        depths: The fewest steps from the start to each twin; nearest first, then by id.
+        edges: The relationships that were followed, as the keys of an ordered dict.
+        cut: The limit that ended the search, if one did.
+    """
+
+    def __init__(self, view: View, scope: Scope) -> None:
+        self.view = view
+        self.scope = scope
+        self.depths: dict[str, int] = {}
+        self.edges: dict[Edge, None] = {}
+        self.cut: Cut | None = None
+        self._deadline = time.monotonic() + answers.SECONDS_MAX
+        self._past = scope.time_us is not None or view.is_past
+        self._former: dict[tuple[int, str], list[Edge]] = defaultdict(list)
+        for edge in self._removed_since() if self._past else ():
+            for end in (_SOURCE, _TARGET):
+                self._former[end, edge[end]].append(edge)
+
+    def require(self, twin_id: str) -> None:
+        """Raises TWIN_NOT_FOUND unless the reader may see a twin."""
+        if not self.view.visibility.knows(names.twin_id(twin_id)):
+            raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
+
+    def walk(self, start: str, direction: Direction, until: str | None = None) -> Self:
+        """Follows relationships from a twin, to the scope's limits or the level of `until`."""
+        self.require(start)
+        self.depths[start] = 0
+        level = [start]
+        for depth in range(1, self.scope.steps + 1):
+            level = self._take(self._leaving(level, direction), depth)
+            if not level or self.cut or until in self.depths:
+                return self
+        if any(edge not in self.edges for edge in self._leaving(level, direction)):
+            self.cut = Cut.STEPS
+        return self
+
+    def load_all(self) -> Self:
+        """Loads every relationship, up to the scope's limits."""
+        former = sorted({edge for edges in self._former.values() for edge in edges})
+        self._take(self._visible(self._rows(self._current().order_by(*_TABLE.primary_key))), 0)
+        if not self.cut:
+            self._take(self._visible(former), 0)
+        return self
+
+    def names_leaving(self, twin_id: str) -> tuple[str, ...]:
+        """Returns the names of a twin's own relationships."""
+        self.require(twin_id)
+        used = {name for _, name, _ in self._leaving([twin_id], Direction.DOWN)}
+        return tuple(sorted(used)[: answers.NAMES_MAX])
+
+    def supplied_from_outside(self) -> set[str]:
+        """Returns the twins to which a relationship leads that the search did not follow."""
+        self._deadline = time.monotonic() + answers.SECONDS_MAX
+        arriving = self._leaving(list(self.depths), Direction.UP)
+        supplied = {edge[_TARGET] for edge in arriving if edge not in self.edges}
+        # Without time to look at every twin, none can be said to have no other supplier.
+        return set(self.depths) if self._late() else supplied
+
+    def models(self, twin_ids: Sequence[str]) -> dict[str, str]:
+        """Returns the models that twins have now."""
+        table = schema.twins
+        query = select(table.c.twin_id, table.c.model).where(_among(table.c.twin_id))
+        return {
+            twin_id: model
+            for batch in _batches(twin_ids)
+            for twin_id, model in self.view.connection.execute(query, {"ids": batch}).all()
+        }
+
+    def _take(self, edges: Iterable[Edge], depth: int) -> list[str]:
+        """Adds relationships until a limit is reached. Returns the twins that are new."""
+        depths, new = self.depths, set[str]()
+        room = self.scope.twins - len(depths)
+        for edge in edges:
+            ends = [end for end in (edge[_SOURCE], edge[_TARGET]) if end not in depths]
+            if len(new) + len(ends) > room and len(new) + len(set(ends) - new) > room:
+                self.cut = Cut.TWINS
+                break
+            if len(self.edges) >= answers.RELATIONSHIPS_MAX and edge not in self.edges:
+                self.cut = Cut.RELATIONSHIPS
+                break
+            new.update(ends)
+            self.edges[edge] = None
+        level = sorted(new)
+        depths.update(dict.fromkeys(level, depth))
+        return level
+
+    def _leaving(self, level: Sequence[str], direction: Direction) -> Iterator[Edge]:
+        """Yields the visible relationships of some twins, in an order that never varies."""
+        columns = (_TABLE.c.source_id, _TABLE.c.name, _TABLE.c.target_id)
+        for side, end in ((Direction.DOWN, _SOURCE), (Direction.UP, _TARGET)):
+            if side not in direction:
+                continue
+            order = columns if end == _SOURCE else columns[::-1]
+            query = self._current().where(_among(columns[end])).order_by(*order)
+            for batch in _batches(level):
+                yield from self._visible(self._rows(query, ids=batch))
+                if self._former:
+                    former = (e for twin in batch for e in self._former.get((end, twin), ()))
+                    yield from self._visible(former)
+                if self.cut is Cut.TIME and self._late():
+                    return
+
+    def _visible(self, edges: Iterable[Edge]) -> Iterator[Edge]:
+        visibility = self.view.visibility
+        whole = visibility.whole
+        for edge in edges:
+            if self._late():
+                return
+            if whole or visibility.follows(*edge):
+                yield edge
+
+    def _late(self) -> bool:
+        """Returns whether the time is up, and notes that as the cut."""
+        if time.monotonic() < self._deadline:
+            return False
+        self.cut = Cut.TIME
+        return True
+
+    def _rows(self, query: Select[Any, Any, Any], **parameters: object) -> Iterator[Edge]:
+        options = {"yield_per": _BATCH}
+        with self.view.connection.execute(query, parameters, execution_options=options) as result:
+            for rows in result.partitions():
+                yield from map(tuple, rows)
+
+    def _current(self) -> Select[Any, Any, Any]:
+        """Returns the query for the relationships that existed at the moment, and still do."""
+        query = select(_TABLE.c.source_id, _TABLE.c.name, _TABLE.c.target_id)
+        if self.scope.names:
+            query = query.where(_TABLE.c.name.in_(self.scope.names))
+        if self._past:
+            time_us = func.coalesce(_TABLE.c.observed_at_us, _TABLE.c.block_time_us)
+            query = query.where(self._reached(_TABLE, time_us))
+        return query
+
+    def _removed_since(self) -> Iterator[Edge]:
+        """Yields the relationships that existed at the moment, and were removed afterwards."""
+        removal, earlier = schema.changes, schema.changes.alias()
+        was_absent = (
+            select(earlier.c.removed)
+            .where(earlier.c.twin_id == removal.c.twin_id, earlier.c.key == removal.c.key)
+            .where(self._reached(earlier, earlier.c.time_us))
+            .order_by(earlier.c.version.desc())
+            .limit(1)
+            .scalar_subquery()
+        )
+        query = (
+            select(removal.c.twin_id, removal.c.key)
+            .where(
+                removal.c.removed, removal.c.key.between(f"{RELATIONSHIPS}/", f"{RELATIONSHIPS}0")
+            )
+            .where(~self._reached(removal, removal.c.time_us), ~was_absent)
+            .limit(answers.RELATIONSHIPS_MAX)
+        )
+        rows = self.view.connection.execute(query).all()
+        if len(rows) == answers.RELATIONSHIPS_MAX:
+            self.cut = Cut.RELATIONSHIPS
+        for source, key in sorted(set(rows)):
+            _, name, target = key.split("/", 2)
+            if not self.scope.names or name in self.scope.names:
+                yield source, name, target
+
+    def _reached(self, table: FromClause, time_us: ColumnElement[int]) -> ColumnElement[bool]:
+        """Returns the condition that a row was written at the moment or before it."""
+        in_time = true() if self.scope.time_us is None else time_us <= self.scope.time_us
+        return and_(table.c.height <= self.view.height, in_time)
+
+
+def _among(column: ColumnElement[str]) -> ColumnElement[bool]:
+    return column.in_(bindparam("ids", expanding=True))
+
+
+def _batches(twin_ids: Sequence[str]) -> Iterator[Sequence[str]]:
+    return (twin_ids[first : first + _BATCH] for first in range(0, len(twin_ids), _BATCH))

@@ -1,0 +1,201 @@
+"""The questions about relationships. Each is a function over a `View`, for `Mirror.ask`.
+
+A relationship points from its source to its target, and the target is *downstream*. Every question
+about a twin raises TWIN_NOT_FOUND if that twin is missing or hidden.
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from itertools import islice, pairwise
+from typing import Final, TypeAlias
+
+import networkx as nx
+
+from twinledger.client.records.twins import TracedRelationship, TracedTwin
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.graphs.answers import Graph, Part, Question, Scope
+from twinledger.mirror.graphs.loading import Direction, Search
+from twinledger.mirror.reading.view import View
+
+CYCLES_MAX: Final = 100
+"""How many cycles an answer spells out. Its twins and relationships cover the others too."""
+
+_EVERYTHING: Final = Scope()
+_Network: TypeAlias = "nx.DiGraph[str]"
+
+
+def downstream(view: View, twin_id: str, scope: Scope = _EVERYTHING) -> Graph:
+    """Returns the twins that a twin's relationships lead to, directly or through others."""
+    search = Search(view, scope).walk(twin_id, Direction.DOWN)
+    return _answer(Question.DOWNSTREAM, twin_id, search)
+
+
+def upstream(view: View, twin_id: str, scope: Scope = _EVERYTHING) -> Graph:
+    """Returns the twins whose relationships lead to a twin, directly or through others."""
+    return _answer(Question.UPSTREAM, twin_id, Search(view, scope).walk(twin_id, Direction.UP))
+
+
+def around(view: View, twin_id: str, scope: Scope = _EVERYTHING) -> Graph:
+    """Returns the twins that are connected to a twin, whichever direction relationships have."""
+    return _answer(Question.AROUND, twin_id, Search(view, scope).walk(twin_id, Direction.BOTH))
+
+
+def impact(view: View, twin_id: str, scope: Scope = _EVERYTHING) -> Graph:
+    """Returns the twins that lose their supply if a twin fails.
+
+    They are downstream of it, and no twin that is not can reach them except through it. If the
+    scope names no relationships, supply is whatever the failed twin's own are called: otherwise a
+    sensor that measures a twin would count as its second supplier. A cut answer may lack twins.
+    """
+    if not scope.names:
+        scope = replace(scope, names=Search(view, scope).names_leaving(twin_id))
+    search = Search(view, scope).walk(twin_id, Direction.DOWN)
+    supplied = search.supplied_from_outside() - {twin_id}
+    remaining = _network_of(search)
+    remaining.remove_node(twin_id)
+    for layer in nx.bfs_layers(remaining, sorted(supplied)):
+        supplied.update(layer)
+    return _answer(Question.IMPACT, twin_id, search, search.depths.keys() - supplied)
+
+
+def shortest_path(
+    view: View, twin_id: str, target_id: str, scope: Scope = _EVERYTHING, *, directed: bool = True
+) -> Graph:
+    """Returns a path with the fewest steps. If there is none, `paths` is empty.
+
+    Unless it is `directed`, it may also follow relationships backwards.
+    """
+    search = Search(view, scope)
+    search.require(target_id)
+    search.walk(twin_id, Direction.DOWN if directed else Direction.BOTH, until=target_id)
+    if target_id not in search.depths:
+        return _answer(Question.PATH, twin_id, search, {twin_id})
+    network = _network_of(search)
+    path = nx.shortest_path(
+        network if directed else network.to_undirected(as_view=True), twin_id, target_id
+    )
+    steps = {frozenset(step) for step in pairwise(path)}
+    answer = _answer(Question.PATH, twin_id, search, set(path))
+    used = [each for each in answer.relationships if {each.source_id, each.target_id} in steps]
+    return replace(answer, cut=None, relationships=tuple(used), paths=(tuple(path),))
+
+
+def cycles(view: View, twin_id: str | None = None, scope: Scope = _EVERYTHING) -> Graph:
+    """Returns the twins that lie on cycles: those through one twin, or all.
+
+    Cycles can be exponentially many, so `paths` has examples: for each relationship that leaves
+    the twin (or the first twin of each tangle of cycles), the shortest cycle that begins with it.
+    """
+    search = Search(view, scope)
+    network = _network_of(search.walk(twin_id, Direction.DOWN) if twin_id else search.load_all())
+    tangles = {
+        twin_id or min(tangle): tangle
+        for tangle in nx.strongly_connected_components(network)
+        if (not twin_id or twin_id in tangle)
+        and (len(tangle) > 1 or network.has_edge(*tangle, *tangle))
+    }
+    examples = (
+        cycle for first in sorted(tangles) for cycle in _cycles_from(network, first, tangles[first])
+    )
+    members = set[str]().union(*tangles.values(), [twin_id] if twin_id else [])
+    answer = _answer(Question.CYCLES, twin_id, search, members)
+    return replace(answer, paths=tuple(islice(examples, CYCLES_MAX)))
+
+
+def _cycles_from(network: _Network, first: str, tangle: set[str]) -> Iterator[tuple[str, ...]]:
+    backwards = network.subgraph(tangle).reverse(copy=False)
+    towards_first = dict(nx.bfs_predecessors(backwards, first, sort_neighbors=sorted))
+    for second in sorted(tangle.intersection(network[first])):
+        cycle = [first, second]
+        while cycle[-1] != first:
+            cycle.append(towards_first[cycle[-1]])
+        yield tuple(cycle)
+
+
+def parts(view: View, twin_id: str, scope: Scope = _EVERYTHING, *, reverse: bool = False) -> Graph:
+    """Returns a twin's parts list: a tree in which a shared part is counted and unfolded once.
+
+    Relationships point from the whole to the part, as `contains` does. With `reverse` they point
+    from the part to the whole, as `partOf` does.
+    """
+    search = Search(view, scope).walk(twin_id, Direction.UP if reverse else Direction.DOWN)
+    network = _network_of(search)
+    if reverse:
+        network = network.reverse(copy=False)
+    lines, listed, pending = list[Part](), set[str](), [(twin_id, 0)]
+    while pending:
+        part, depth = pending.pop()
+        lines.append(Part(part, depth, len(network.pred[part]), repeated=part in listed))
+        if part not in listed:
+            listed.add(part)
+            pending.extend((inner, depth + 1) for inner in sorted(network[part], reverse=True))
+    return replace(_answer(Question.PARTS, twin_id, search), parts=tuple(lines))
+
+
+def network(view: View, scope: Scope = _EVERYTHING) -> Graph:
+    """Returns all twins that have relationships, and these relationships."""
+    return _answer(Question.NETWORK, None, Search(view, scope).load_all())
+
+
+def answer(
+    view: View,
+    question: Question,
+    twin_id: str | None,
+    scope: Scope = _EVERYTHING,
+    *,
+    target_id: str | None = None,
+    backwards: bool = False,
+) -> Graph:
+    """Answers a question that a user chose.
+
+    `backwards` lets a path follow relationships backwards too, and reverses a parts list.
+
+    Raises:
+        LedgerError: BAD_REQUEST if the question needs a twin or a target that is not given.
+    """
+    if question is Question.NETWORK:
+        return network(view, scope)
+    if question is Question.CYCLES:
+        return cycles(view, twin_id, scope)
+    if not twin_id:
+        raise LedgerError(Code.BAD_REQUEST, "name the twin that the question is about")
+    if question is Question.PARTS:
+        return parts(view, twin_id, scope, reverse=backwards)
+    if question is Question.PATH:
+        if not target_id:
+            raise LedgerError(Code.BAD_REQUEST, "name the twin to which the path leads")
+        return shortest_path(view, twin_id, target_id, scope, directed=not backwards)
+    return _ABOUT_ONE_TWIN[question](view, twin_id, scope)
+
+
+_ABOUT_ONE_TWIN: Final = {
+    Question.DOWNSTREAM: downstream,
+    Question.UPSTREAM: upstream,
+    Question.AROUND: around,
+    Question.IMPACT: impact,
+}
+
+
+def _network_of(search: Search) -> _Network:
+    result: _Network = nx.DiGraph()
+    result.add_nodes_from(search.depths)
+    result.add_edges_from((source, target) for source, _, target in search.edges)
+    return result
+
+
+def _answer(
+    question: Question, twin_id: str | None, search: Search, only: Collection[str] | None = None
+) -> Graph:
+    """Returns the twins and relationships of a search, or `only` those among some twins."""
+    kept = search.depths if only is None else only
+    ids: Sequence[str] = [each for each in search.depths if each in kept]
+    models = search.models(ids)
+    return Graph(
+        question,
+        twin_id,
+        search.scope.names,
+        search.view.height,
+        search.cut,
+        tuple([TracedTwin(each, models[each], search.depths[each]) for each in ids]),
+        tuple([TracedRelationship(*e) for e in search.edges if e[0] in kept and e[2] in kept]),
+    )
