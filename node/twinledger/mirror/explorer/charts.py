@@ -1,0 +1,115 @@
+"""Charts over time. They take numbers only, so no text of the ledger can reach a formatter."""
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from nicegui import ui
+
+DATA_COLOUR: Final = "#2b6a94"
+"""Not the accent, which means proven."""
+GREY: Final = "#5d6b66"
+_LINE_COLOUR: Final = "#e9eeec"
+_CALENDAR_MS: Final = 253_402_300_800_000
+_LARGEST: Final = 1e300
+"""ECharts cannot lay out an axis whose length overflows."""
+_DOTS_MAX: Final = 24
+_NUMBER: Final = """(number) => number == null ? "none" : number.toLocaleString("en", {
+    maximumSignificantDigits: 6, notation: Math.abs(number) < 1e9 ? "standard" : "scientific"})"""
+_TIME_LABELS: Final = {
+    "year": "{yyyy}",
+    "month": "{d} {MMM}",
+    "day": "{d} {MMM}",
+    "hour": "{HH}:{mm}",
+    "minute": "{HH}:{mm}",
+    "second": "{HH}:{mm}:{ss}",
+    "millisecond": "{HH}:{mm}:{ss}",
+}
+
+
+class TimeChart:
+    """A line over time in UTC with the area below it, or bars."""
+
+    def __init__(self, label: str, *, bare: bool = False, bars: bool = False) -> None:
+        """Adds it. `label` is for screen readers; a `bare` chart is small and has no axes."""
+        self._chart = ui.echart(_options(bare=bare, bars=bars), renderer="svg")
+        self._chart.classes("chart bare" if bare else "chart")
+        self._chart.props.update({"role": "img", "aria-label": label})
+
+    def show(
+        self,
+        points: Iterable[tuple[int, float | None]],
+        *,
+        span_us: tuple[int, int] | None = None,
+        mark_us: int | None = None,
+        stepped: bool = False,
+    ) -> None:
+        """Draws times and numbers, where None is a gap.
+
+        Args:
+            points: In order of time. Those beyond the calendar are left out.
+            span_us: The ends of the axis; by default those of the points.
+            mark_us: The time of a slider, drawn as a vertical line.
+            stepped: Whether a value holds until the next one, as a property's does.
+        """
+        data = [
+            [time_us // 1000, None if figure is None else max(-_LARGEST, min(_LARGEST, figure))]
+            for time_us, figure in points
+            if _in_calendar(time_us)
+        ]
+        ends = [each // 1000 if _in_calendar(each) else None for each in span_us or ()]
+        marks = [] if mark_us is None or not _in_calendar(mark_us) else [{"xAxis": mark_us // 1000}]
+        options = self._chart.options
+        options["xAxis"].update(zip(("min", "max"), ends or (None, None), strict=True))
+        options["series"][0].update(
+            data=data, step="end" if stepped else False, showSymbol=len(data) <= _DOTS_MAX
+        )
+        options["series"][0]["markLine"]["data"] = marks
+
+
+def _in_calendar(time_us: int) -> bool:
+    return abs(time_us // 1000) < _CALENDAR_MS
+
+
+def _options(*, bare: bool, bars: bool) -> dict[str, Any]:
+    labels = {"color": GREY, "fontSize": 12, "hideOverlap": True}
+    return {
+        "useUTC": True,
+        "animation": False,
+        "textStyle": {"fontFamily": "Roboto, sans-serif"},
+        "grid": {"left": 2, "right": 2, "top": 8, "bottom": 2},
+        "tooltip": {"trigger": "axis", "confine": True, ":valueFormatter": _NUMBER},
+        "xAxis": {
+            "type": "time",
+            "show": not bare,
+            "axisLine": {"onZero": False, "lineStyle": {"color": _LINE_COLOUR}},
+            "axisTick": {"show": False},
+            "axisLabel": {**labels, "formatter": _TIME_LABELS, "showMinLabel": False},
+        },
+        "yAxis": {
+            "type": "value",
+            "show": not bare,
+            "scale": not bars,
+            "splitNumber": 3,
+            "splitLine": {"lineStyle": {"color": _LINE_COLOUR}},
+            "axisLabel": {**labels, ":formatter": _NUMBER},
+        },
+        "series": [
+            {
+                "type": "bar" if bars else "line",
+                "data": [],
+                "color": DATA_COLOUR,
+                "barMaxWidth": 24,
+                "symbol": "circle",
+                "symbolSize": 5,
+                "lineStyle": {"width": 2},
+                "areaStyle": {"opacity": 0.1, "origin": "start"},
+                "markLine": {
+                    "silent": True,
+                    "symbol": "none",
+                    "label": {"show": False},
+                    "lineStyle": {"color": "#17211e", "type": "solid", "width": 1},
+                    "data": [],
+                },
+            }
+        ],
+    }

@@ -1,0 +1,236 @@
+"""The shell around every page: navigation, who is looking, and what to show instead of a page."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from http import HTTPStatus
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from fastapi import Request
+from nicegui import ui
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.explorer import elements, words
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.following.progress import Progress
+from twinledger.mirror.web.errors import status_of
+from twinledger.mirror.web.visitors import login_of
+
+STYLES: Final = Path(__file__).with_name("explorer.css").read_text(encoding="utf-8")
+_PATIENCE_S: Final = 1.0
+"""A page that takes longer is sent as far as it is, and says what it is still loading."""
+
+
+class Section(NamedTuple):
+    """An entry of the navigation. `icon` is a name in the font Material Icons."""
+
+    title: str
+    path: str
+    icon: str
+    on_phones: bool = True
+
+
+SECTIONS: Final = (
+    Section("Overview", "/", "dashboard"),
+    Section("Twins", "/twins", "category"),
+    Section("Compare", "/compare", "leaderboard"),
+    Section("Map", "/map", "map"),
+    Section("Graph", "/graph", "account_tree"),
+    Section("Blocks", "/blocks", "view_agenda"),
+    Section("Members", "/members", "groups"),
+    Section("Proposals", "/proposals", "how_to_vote", on_phones=False),
+)
+
+
+class Page(NamedTuple):
+    """A page: its path as FastAPI writes it, the title of its section, and what fills it."""
+
+    path: str
+    section: str
+    show: Callable[[Visit], Awaitable[None]]
+
+
+class Heading(NamedTuple):
+    """The places in a heading to which a page can add: after the title, and at the right."""
+
+    badges: Tag
+    actions: Tag
+
+
+def heading(title: str, subtitle: str = "", *, above: Section | None = None) -> Heading:
+    """Adds the page's heading and names the browser's tab. `above` is the list that it is in."""
+    ui.page_title(f"{title} · twinledger")
+    with Tag("header", "heading"):
+        with elements.line():
+            if above:
+                with elements.line(classes="quiet"):
+                    elements.link(above.title, above.path)
+            with elements.line(classes="beside") as badges:
+                Tag("h1", text=title)
+            if subtitle:
+                elements.line(subtitle, "quiet")
+        return Heading(badges, elements.line(classes="beside actions"))
+
+
+def section(title: str) -> Section:
+    """Returns the entry of the navigation with a title."""
+    return next(each for each in SECTIONS if each.title == title)
+
+
+@contextmanager
+def columns() -> Iterator[tuple[Tag, Tag]]:
+    """Yields a wide and a narrow column of cards, which a phone shows under one another."""
+    with elements.line(classes="columns"):
+        yield elements.line(classes="stack"), elements.line(classes="stack")
+
+
+def search_box(content: str = "") -> None:
+    """Adds the box that finds a twin, a block, a transaction or a member."""
+    label = "Find a twin, block, transaction or member"
+    with elements.form("/search", "search", role="search"):
+        Tag("input", type="search", name="q", defaultValue=content).set(
+            placeholder=label, aria_label=label, required=True, maxlength=200
+        )
+
+
+async def build(page: Page, request: Request) -> None:
+    """Builds a page for a request."""
+    client, visit = ui.context.client, Visit(request)
+    ui.add_head_html(f"<style>{STYLES}</style>")
+    with Tag("div", "shell"):
+        with Tag("div", "side"):
+            elements.link("twinledger", "/", "brand")
+            _navigation(page.section)
+            _whereabouts(visit)
+        main = Tag("main", "stack")
+    ui.skip_link("Skip to the content", target=main)
+    filling = asyncio.ensure_future(_fill(page, visit, main))
+    client.on_delete(filling.cancel)
+    await asyncio.wait([filling], timeout=_PATIENCE_S)
+    if not filling.done():
+        await client.connected()
+    await filling
+
+
+def _navigation(current: str) -> None:
+    with Tag("nav", aria_label="Sections"):
+        for each in SECTIONS:
+            link = elements.link(each.title, each.path, "" if each.on_phones else "wide-only")
+            link.set(data_icon=each.icon, aria_current="page" if each.title == current else None)
+
+
+def _whereabouts(visit: Visit) -> None:
+    """Says whose mirror this is, how far it is, and who is looking."""
+    follower, login = visit.mirror.follower, login_of(visit.request)
+    with elements.line(classes="whereabouts"):
+        with elements.line():
+            elements.note(f"Mirror of {follower.identity.partition('/')[0]}")
+            height = elements.note()
+            elements.note("Times are in UTC")
+        with elements.line():
+            elements.note(f"Logged in as {login}, for" if login else "Looking as")
+            elements.line(words.authors([visit.identity]), "note name")
+        if login:
+            with Tag("form", action="/logout", method="post"):
+                Tag("button", "button", "Log out", type="submit")
+
+    async def describe() -> None:
+        height.write(_height_text(follower.progress))
+
+    height.write(_height_text(follower.progress))
+    visit.follow(describe)
+
+
+def _height_text(progress: Progress) -> str:
+    if progress.height is None:
+        return "Still copying"
+    return f"Certified up to block {progress.height:,}"
+
+
+async def _fill(page: Page, visit: Visit, main: Tag) -> None:
+    with main:
+        _hindrance(visit)
+        waiting = elements.loading(page.section.lower() or "the page").classes("first")
+        try:
+            with elements.line(classes="stack content") as content:
+                await page.show(visit)
+        except LedgerError as error:
+            ui.context.client.status_code = status_of(error)
+            with content.clear():
+                _refusal(visit, error)
+        finally:
+            if not waiting.is_deleted:
+                waiting.delete()
+
+
+def _hindrance(visit: Visit) -> None:
+    """Adds the warning, on every page, that the mirror has stopped following."""
+    box = elements.line(classes="region")
+
+    def draw() -> None:
+        progress = visit.mirror.follower.progress
+        with box.clear():
+            if progress.error is None:
+                return
+            silent = progress.node is None
+            headline = "The mirror's node is silent." if silent else "The mirror is held up."
+            if progress.height is not None:
+                headline += f" You see the ledger up to block {progress.height:,}."
+            advice = "Start the node; the mirror continues by itself. Verify needs it too."
+            reason = progress.error
+            elements.alarm(headline, f"{reason.message} {advice if silent else reason.next_step}")
+
+    async def redraw() -> None:
+        draw()
+
+    draw()
+    visit.follow(redraw)
+
+
+def _refusal(visit: Visit, error: LedgerError) -> None:
+    if error.code is Code.MIRROR_NOT_READY:
+        _copying(visit)
+        return
+    match status_of(error):
+        case HTTPStatus.NOT_FOUND:
+            heading("Not found", error.message)
+            advice = "It may be spelled differently, or be newer than the mirror."
+        case HTTPStatus.FORBIDDEN:
+            heading("You may not see this", error.message)
+            advice = (
+                "The ledger's access rules decide what each identity sees here. Ask the owner for"
+                " the right to read it, or log in as somebody who has it."
+            )
+        case _:
+            heading("This page cannot be shown", error.message)
+            advice = error.next_step
+    with elements.card(classes="stack"):
+        elements.line(advice)
+        with elements.line(classes="beside"):
+            search_box()
+            elements.link("Go to the overview", "/")
+        elements.note(error.code)
+
+
+def _copying(visit: Visit) -> None:
+    heading("The mirror is copying the ledger", "This page opens by itself when that is done.")
+    with elements.card():
+        status = Tag("div", "empty", role="status")
+
+    def describe() -> str:
+        progress = visit.mirror.follower.progress
+        if progress.certified_height is None:
+            return "Waiting for the node's first answer."
+        if progress.lag:
+            return f"{words.count(progress.lag, 'block')} to go, then the twins."
+        return "All blocks are here. Now it copies the twins."
+
+    async def look() -> None:
+        status.write(describe())
+        if visit.mirror.follower.progress.height is not None:
+            ui.navigate.reload()
+
+    status.write(describe())
+    visit.follow(look)

@@ -1,0 +1,87 @@
+"""Lists the explorer's pages, and puts NiceGUI into the mirror's web application."""
+
+from typing import Final
+
+from fastapi import FastAPI, Request, Response
+from nicegui import Client, core, ui
+from starlette.routing import Match, Mount
+from starlette.types import Scope
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.explorer import frame
+from twinledger.mirror.explorer.frame import Page
+from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.web.errors import error_response
+
+OPEN_PAGES_MAX: Final = 200
+"""Each open page keeps its elements in memory, and one that never connects does for a minute."""
+_RESPONSE_S: Final = 60.0
+_RECONNECT_S: Final = 15.0
+_ICON: Final = (
+    '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32" fill="none" stroke-width="3">'
+    '<rect x="3" y="3" width="17" height="17" rx="4" stroke="#17211e"/>'
+    '<rect x="12" y="12" width="17" height="17" rx="4" stroke="#0f766e"/></svg>'
+)
+
+
+async def _no_such_page(_visit: Visit) -> None:
+    raise LedgerError(Code.URL_NOT_FOUND)
+
+
+PAGES: Final = (Page("/{_rest:path}", "", _no_such_page),)
+
+
+class _ForBrowsers(Mount):
+    """Leaves wrong addresses and methods of programs to the application, which answers in JSON."""
+
+    def matches(self, scope: Scope) -> tuple[Match, Scope]:
+        path = scope["path"]
+        is_page = scope.get("method") == "GET" and not path.startswith(("/api/", "/tiles/"))
+        if is_page or path.startswith("/_nicegui"):
+            return super().matches(scope)
+        return Match.NONE, {}
+
+
+def mount(app: FastAPI) -> None:
+    """Adds the explorer to an application, after all its other routes.
+
+    NiceGUI is one object in a process, so only one such application may run at a time.
+    """
+    core.app.middleware_stack = None  # or an application after the first could not be made
+    core.app.user_middleware.clear()
+    for page in PAGES:
+        _register(page)
+    ui.run_with(
+        app,
+        title="twinledger",
+        favicon=_ICON,
+        language="en-US",
+        tailwind=False,
+        binding_refresh_interval=None,
+        reconnect_timeout=_RECONNECT_S,
+        message_history_length=100,
+        gzip_middleware_factory=None,  # compressing would hold up the event loop
+        show_welcome_message=False,
+    )
+    app.router.routes[-1] = _ForBrowsers("", core.app)
+
+
+def _register(page: Page) -> None:
+    @ui.page(page.path, response_timeout=_RESPONSE_S)
+    async def build(request: Request) -> Response | None:
+        if not _make_room():
+            ui.context.client.delete()
+            return error_response(LedgerError(Code.RATE_LIMITED, "too many pages are open"))
+        await frame.build(page, request)
+        return None
+
+
+def _make_room() -> bool:
+    """Drops the oldest page without a browser if there are too many; False if there is none."""
+    if len(Client.instances) <= OPEN_PAGES_MAX:
+        return True
+    oldest = next(each for each in Client.instances.values() if not each.has_socket_connection)
+    if oldest is ui.context.client:
+        return False
+    oldest.delete()
+    return True

@@ -1,0 +1,175 @@
+"""One open page: its questions to the mirror, its address, and its parts that reload."""
+
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
+
+from fastapi import Request
+from nicegui import ui
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.explorer import elements, words
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.web.visitors import identity_of, mirror_of
+
+Arguments = ParamSpec("Arguments")
+Answer = TypeVar("Answer")
+
+_TICK_S: Final = 2.0
+_REST: Final = 10
+"""A live page waits this many times as long as its last reload took, so it cannot fill the pool."""
+_DIGITS_MAX: Final = 18
+
+
+class Visit:
+    """One page in one browser.
+
+    Attributes:
+        request: The request for the page; its `path_params` name the twin or block.
+        mirror: The mirror.
+        parameters: The parameters of the page's address now.
+    """
+
+    def __init__(self, request: Request) -> None:
+        self.request = request
+        self.mirror = mirror_of(request)
+        self.parameters = dict(request.query_params)
+        self._client = ui.context.client
+        self._ages: list[tuple[Tag, int]] = []
+        self._live: list[Callable[[], Awaitable[object]]] = []
+        self._seen = self._progress()
+        self._rested_at = 0.0
+        ui.timer(_TICK_S, self._tick, immediate=False)
+
+    @property
+    def identity(self) -> IdentityName:
+        """The visitor's identity. Raises LedgerError once the login has ended."""
+        return identity_of(self.request)
+
+    async def ask(
+        self,
+        function: Callable[Concatenate[View, Arguments], Answer],
+        *args: Arguments.args,
+        **kwargs: Arguments.kwargs,
+    ) -> Answer:
+        """Runs a function of `mirror/reading` as the visitor, outside the event loop."""
+        return await self.mirror.ask(self.identity, lambda view: function(view, *args, **kwargs))
+
+    def parameter(self, name: str, default: str = "") -> str:
+        """Returns a parameter of the address."""
+        return self.parameters.get(name, "").strip() or default
+
+    def time(self, name: str = "at") -> int | None:
+        """Returns a parameter as a time, or None without it. Raises BAD_REQUEST."""
+        return words.parse_time(self.parameter(name)) if self.parameter(name) else None
+
+    def number(self, name: str) -> int | None:
+        """Returns a part of the path or a parameter as a count, or None. Raises BAD_REQUEST."""
+        text = self.request.path_params.get(name) or self.parameter(name)
+        if text and not (text.isdecimal() and len(text) <= _DIGITS_MAX):
+            raise LedgerError(Code.BAD_REQUEST, f"the {name} {excerpt(text)} is not a number")
+        return int(text) if text else None
+
+    def address(self, **changes: object) -> str:
+        """Returns this page's address with some parameters changed; None removes one."""
+        return elements.address(self.request.scope["path"], self.parameters | changes)
+
+    def remember(self, **changes: str | None) -> None:
+        """Changes parameters in the browser's address bar, so that the page can be passed on."""
+        self.parameters |= {name: each or "" for name, each in changes.items()}
+        with self._client:
+            ui.navigate.history.replace(self.address())
+
+    def age(self, time_us: int) -> Tag:
+        """Adds `3 minutes ago`, which stays true while the page is open."""
+        element = Tag("span", title=words.moment(time_us, seconds=True))
+        element.write(words.age(time_us, words.now_us()))
+        self._ages.append((element, time_us))
+        return element
+
+    def follow(self, reload: Callable[[], Awaitable[object]]) -> None:
+        """Calls a function from now on whenever the mirror has new blocks or another state."""
+        self._live.append(reload)
+
+    def _progress(self) -> tuple[object, ...]:
+        progress = self.mirror.follower.progress
+        node = progress.node and (progress.node.leader_id, progress.node.warnings)
+        return progress.height, progress.history_height, progress.phase, node
+
+    async def _tick(self) -> None:
+        self._ages = [each for each in self._ages if not each[0].is_deleted]
+        for element, time_us in self._ages:
+            element.write(words.age(time_us, words.now_us()))
+        began = time.monotonic()
+        if self._progress() != self._seen and began >= self._rested_at:
+            self._seen = self._progress()
+            for reload in self._live:
+                await reload()
+            self._rested_at = began + _REST * (time.monotonic() - began)
+
+
+class Region(Generic[Answer]):
+    """A part of a page that loads something and draws it, again when it is told to.
+
+    It says what it is loading, keeps the old content until the new is there, and shows an error
+    in its place. Create it where it belongs, then await `reload`.
+    """
+
+    def __init__(
+        self,
+        subject: str,
+        load: Callable[[], Awaitable[Answer]],
+        draw: Callable[[Answer], object],
+        classes: str = "stack",
+    ) -> None:
+        self._load, self._draw = load, draw
+        self._drawn: object = self
+        self._wanted = self._busy = self._focused = self._behind = False
+        with Tag("div", f"region {classes}") as self._box:
+            elements.loading(subject)
+        self._box.on("focusin", lambda: self._focus(inside=True), js_handler=_BY_KEYBOARD)
+        self._box.on("focusout", lambda: self._focus(inside=False), js_handler=_ON_LEAVING)
+
+    async def reload(self) -> None:
+        """Loads and draws. Calls that come meanwhile are merged into one more round."""
+        self._wanted = True
+        if self._busy:
+            return
+        self._busy = True
+        self._box.set(aria_busy=True)
+        try:
+            while self._wanted and not self._box.is_deleted:
+                self._wanted = self._behind = False
+                await self._round()
+        finally:
+            self._busy = False
+            self._box.set(aria_busy=None)
+
+    async def keep_up(self) -> None:
+        """Reloads, but not under the keyboard's focus, which would be lost. For `Visit.follow`."""
+        self._behind = True
+        if not self._focused:
+            await self.reload()
+
+    async def _focus(self, *, inside: bool) -> None:
+        self._focused = inside
+        if self._behind:
+            await self.keep_up()
+
+    async def _round(self) -> None:
+        answer: Any
+        try:
+            answer, draw = await self._load(), self._draw
+        except LedgerError as error:
+            answer, draw = error, elements.problem
+        if answer != self._drawn and not self._box.is_deleted:
+            self._drawn = answer
+            with self._box.clear():
+                draw(answer)
+
+
+_BY_KEYBOARD: Final = "(event) => event.target.matches(':focus-visible') && emit()"
+_ON_LEAVING: Final = "(event) => event.currentTarget.contains(event.relatedTarget) || emit()"

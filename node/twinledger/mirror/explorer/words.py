@@ -1,0 +1,140 @@
+"""Numbers, values, names and times as a page shows them. All times are in UTC, and say so.
+
+These words are rounded, for a glance. The exact ones, for proofs, are in `proofs/wording`.
+"""
+
+import math
+import time
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+from twinledger.client.wire import microseconds
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.mirror.explorer import units
+from twinledger.proofs.wording import phrases
+
+SECOND_US: Final = 1_000_000
+MINUTE_US: Final = 60 * SECOND_US
+HOUR_US: Final = 60 * MINUTE_US
+DAY_US: Final = 24 * HOUR_US
+_SPANS: Final = (("year", 365 * DAY_US), ("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
+_PLAIN_NUMBERS: Final = (1e-4, 1e15)
+_NAMED_MAX: Final = 3
+
+
+def now_us() -> int:
+    """Returns the time by this machine's clock."""
+    return time.time_ns() // 1000
+
+
+def number(figure: float) -> str:
+    """Returns three significant digits or all whole ones, grouped: `6.68`, `20,952`."""
+    if isinstance(figure, int) or figure == 0:
+        return f"{int(figure):,}"
+    if not _PLAIN_NUMBERS[0] <= abs(figure) < _PLAIN_NUMBERS[1]:
+        return f"{figure:.3g}"
+    text = f"{figure:,.{max(0, 2 - math.floor(math.log10(abs(figure))))}f}"
+    return text.rstrip("0").rstrip(".") if "." in text else text
+
+
+def count(figure: int, one: str, many: str = "") -> str:
+    """Returns `1 twin` or `1,200 twins`."""
+    return f"{figure:,} {one if figure == 1 else many or one + 's'}"
+
+
+def value(content: CanonicalValue, unit: str = "") -> str:
+    """Returns a value with the symbol of its DTDL unit: `6.68 m`."""
+    match content:
+        case bool():
+            return phrases.value(content)
+        case int() | float():
+            return f"{number(content)}\N{NO-BREAK SPACE}{units.symbol(unit)}".rstrip()
+        case str():
+            return printable(content, phrases.TEXT_CHARACTERS_MAX) or "an empty text"
+        case Timestamp():
+            return moment(content.us)
+        case _:
+            return phrases.value(content)
+
+
+def model(model_id: str) -> str:
+    """Returns `Pump` for `dtmi:maker:Pump;2`; any other model as it is."""
+    if model_id.startswith("dtmi:"):
+        return model_id.partition(";")[0].rpartition(":")[2]
+    return model_id or "no model"
+
+
+def authors(identities: Sequence[str]) -> str:
+    """Returns `gateway-29 of utility`, and of many authors the first few."""
+    named = [" of ".join(reversed(each.split("/", 1))) for each in identities[:_NAMED_MAX]]
+    if len(identities) > _NAMED_MAX:
+        named.append(count(len(identities) - _NAMED_MAX, "other"))
+    return phrases.listing(named)
+
+
+def duration(span_us: int) -> str:
+    """Returns a length of time in its largest unit, rounded down: `3 minutes`."""
+    for name, unit_us in _SPANS:
+        if span_us >= unit_us:
+            return count(span_us // unit_us, name)
+    return f"{span_us // SECOND_US} s"
+
+
+def age(time_us: int, present_us: int) -> str:
+    """Returns `3 minutes ago`; for a time that lies ahead, `in 6 days`."""
+    if -MINUTE_US < present_us - time_us < SECOND_US:  # clocks differ a little
+        return "just now"
+    span = duration(abs(present_us - time_us))
+    return f"{span} ago" if time_us < present_us else f"in {span}"
+
+
+def day(time_us: int) -> str:
+    """Returns `2 Jun`, with the year unless it is this one."""
+    date, today = _calendar(time_us), datetime.now(UTC)
+    if date is None:
+        return "beyond the calendar"
+    day_number, month, year = phrases.day(time_us).split()
+    return f"{day_number} {month[:3]}" + ("" if date.year == today.year else f" {year}")
+
+
+def clock(time_us: int, *, seconds: bool = False) -> str:
+    """Returns `21:00`, for where the day and the zone stand nearby."""
+    date = _calendar(time_us)
+    return "" if date is None else date.strftime("%H:%M:%S" if seconds else "%H:%M")
+
+
+def moment(time_us: int, *, seconds: bool = False) -> str:
+    """Returns `2 Jun 21:00 UTC`."""
+    time_of_day = clock(time_us, seconds=seconds)
+    return f"{day(time_us)} {time_of_day} UTC" if time_of_day else "a time beyond the calendar"
+
+
+def time_parameter(time_us: int) -> str:
+    """Returns a time for an address, as `parse_time` reads it."""
+    return str(time_us) if _calendar(time_us) is None else Timestamp(time_us).isoformat()
+
+
+def parse_time(text: str) -> int:
+    """Reads a time in ISO 8601, in UTC unless it has a zone, or microseconds since 1970.
+
+    Raises:
+        LedgerError: BAD_REQUEST.
+    """
+    try:
+        if text.removeprefix("-").isdecimal() and abs(int(text)) < 1 << 62:
+            return int(text)
+        date = datetime.fromisoformat(text)
+        return microseconds(date if date.tzinfo else date.replace(tzinfo=UTC))
+    except (ValueError, OverflowError):
+        detail = f"{excerpt(text)} is not a time like 2026-06-02T21:00"
+        raise LedgerError(Code.BAD_REQUEST, detail) from None
+
+
+def _calendar(time_us: int) -> datetime | None:
+    try:
+        return Timestamp(time_us).to_datetime()
+    except OverflowError:
+        return None
