@@ -1,4 +1,4 @@
-"""The one time slider: from the beginning to now, by effective time, kept in the address as `at`."""
+"""The one time slider: from the beginning to now, by effective time. The address keeps it."""
 
 from collections.abc import Awaitable, Callable
 from typing import Final
