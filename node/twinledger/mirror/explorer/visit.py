@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
+from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
 
 from fastapi import Request
 from nicegui import ui
@@ -160,15 +160,18 @@ class Region(Generic[Answer]):
             await self.keep_up()
 
     async def _round(self) -> None:
-        answer: Any
+        answer: Answer | LedgerError
         try:
-            answer, draw = await self._load(), self._draw
+            answer = await self._load()
         except LedgerError as error:
-            answer, draw = error, elements.problem
+            answer = error
         if answer != self._drawn and not self._box.is_deleted:
             self._drawn = answer
             with self._box.clear():
-                draw(answer)
+                if isinstance(answer, LedgerError):
+                    elements.problem(answer)
+                else:
+                    self._draw(answer)
 
 
 _BY_KEYBOARD: Final = "(event) => event.target.matches(':focus-visible') && emit()"
