@@ -28,6 +28,7 @@ from twinledger.ledger.keys import MessageSigner, SigningKey
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer, sign
+from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
 from twinledger.storage.folder.data_folder import DataFolder, Stores
 from twinledger.v1 import operation_pb2
 
@@ -100,10 +101,14 @@ class Chain:
         self.stores.chain.apply(genesis_block(self.genesis))
 
     @classmethod
-    def open(cls, path: Path, *, kept_heights: int = 16) -> "Chain":
+    def open(
+        cls, path: Path, *, kept_heights: int = 16, kept_changes_bytes: int = KEPT_CHANGES_BYTES
+    ) -> "Chain":
         """Opens a folder made by `create`."""
         folder = DataFolder.open(path, reserve_bytes=1 << 20)
-        stores = folder.open_stores(kept_heights=kept_heights)
+        stores = folder.open_stores(
+            kept_heights=kept_heights, kept_changes_bytes=kept_changes_bytes
+        )
         return cls(folder, stores, Genesis.parse(folder.genesis))
 
     def sign(self, height: int, *operations: operation_pb2.Operation, salt: int = 0) -> bytes:

@@ -48,6 +48,7 @@ from twinledger.node.peers.transport import PeerCallbacks, Transport
 from twinledger.node.peers.vote_signatures import NodeSignatures
 from twinledger.node.resources import Resources, opened_nodes, opening_term
 from twinledger.node.services.watchers import Watchers
+from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.fetching import SnapshotFetcher
 from twinledger.node.snapshots.taking import SnapshotTaker, SnapshotThreads
 
@@ -117,6 +118,7 @@ class Parts:
             certified_height=lambda: self.feed.certified_height,
             call_for_another=self.monitors.leader.call,
         )
+        self.archive = Archive(resources.configuration.storage.archive)
         self.snapshot_taker = self._build_snapshot_taker()
         self.snapshot_fetcher = SnapshotFetcher(replica, folder, threads.snapshots, threads.disk)
 
@@ -297,6 +299,7 @@ class Parts:
             ),
             every=settings.snapshot_every,
             keep_blocks=settings.keep_blocks,
+            archive=self.archive,
             certified=self._certified_height,
             newest=newest.manifest if newest else None,
         )

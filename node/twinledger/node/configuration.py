@@ -7,6 +7,8 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field, RootModel, StringConstraints, ValidationError
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IDENTITY_PATTERN
+from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
 from twinledger.storage.chain.store import KEPT_HEIGHTS
 
 Address = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9.\-\[\]:]+:[0-9]{1,5}$")]
@@ -77,6 +79,10 @@ class StorageSection(_Section):
     """The least number of blocks between two snapshots; 0 for no snapshots."""
     keep_blocks: int = Field(default=0, ge=0)
     """The number of blocks whose bodies and receipts are kept; 0 for all."""
+    archive: Annotated[str, StringConstraints(pattern=f"^{IDENTITY_PATTERN}$")] | None = None
+    """The identity of a mirror; blocks are pruned only once it has confirmed that it has them."""
+    kept_changes_mib: int = Field(default=KEPT_CHANGES_BYTES >> 20, ge=0)
+    """The budget for the records that the newest blocks changed, for mirrors; 0 keeps none."""
 
 
 class ConsensusSection(_Section):

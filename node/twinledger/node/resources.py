@@ -81,7 +81,9 @@ class Resources:
             )
         ask_once = AskOnce(ask_passphrase)
         stores = folder.open_stores(
-            kept_heights=configuration.storage.kept_heights, check_read=check_read
+            kept_heights=configuration.storage.kept_heights,
+            kept_changes_bytes=configuration.storage.kept_changes_mib << 20,
+            check_read=check_read,
         )
         try:
             if stores.chain.applied_height is None:

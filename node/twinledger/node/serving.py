@@ -24,6 +24,7 @@ from twinledger.node.resources import Resources
 from twinledger.node.services.consortium_service import ConsortiumService
 from twinledger.node.services.health_service import HealthService, ReflectionService
 from twinledger.node.services.ledger_service import LedgerService
+from twinledger.node.services.mirror_service import MirrorService
 from twinledger.node.services.operator_service import OperatorService
 from twinledger.node.services.peer_proofs import PeerProofs
 from twinledger.node.services.peer_service import ENTRIES, PeerService
@@ -255,6 +256,14 @@ def _client_services(
         ),
         TwinService(chain, Updates(chain), parts.feed, parts.watchers, parts.readers),
         ConsortiumService(chain, chain_id),
+        MirrorService(
+            chain=chain,
+            feed=parts.feed,
+            heads=parts.heads,
+            log_key=resources.keys.log,
+            archive=parts.archive,
+            readers=parts.readers,
+        ),
         OperatorService(
             resources=resources,
             replica=parts.replica,
@@ -263,6 +272,7 @@ def _client_services(
             monitors=parts.monitors,
             connections=connections,
             heads=parts.heads,
+            archive=parts.archive,
             backups=BackupSender(resources.stores, folder.snapshots, folder.genesis),
             started_s=time.monotonic(),
         ),

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"twinledger/v1/mirror_service.proto\x12\rtwinledger.v1\"8\n\x0bStateRecord\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x08\n\x06_value\"I\n\rCertifiedBody\x12\x14\n\x0ctransactions\x18\x01 \x03(\x0c\x12\x10\n\x08receipts\x18\x02 \x03(\x0c\x12\x10\n\x08refusals\x18\x03 \x01(\x0c\"=\n\x0e\x43hangedRecords\x12+\n\x07records\x18\x01 \x03(\x0b\x32\x1a.twinledger.v1.StateRecord\"\x8a\x01\n\tBlockPart\x12\x0e\n\x06header\x18\x01 \x01(\x0c\x12*\n\x04\x62ody\x18\x02 \x01(\x0b\x32\x1c.twinledger.v1.CertifiedBody\x12.\n\x07\x63hanges\x18\x03 \x01(\x0b\x32\x1d.twinledger.v1.ChangedRecords\x12\x11\n\tcontinued\x18\x04 \x01(\x08\"3\n\x1cStreamCertifiedBlocksRequest\x12\x13\n\x0b\x66rom_height\x18\x01 \x01(\x04\"b\n\x1dStreamCertifiedBlocksResponse\x12\'\n\x05parts\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.BlockPart\x12\x18\n\x10\x63\x65rtified_height\x18\x02 \x01(\x04\"\x14\n\x12StreamStateRequest\"R\n\x13StreamStateResponse\x12\x0e\n\x06height\x18\x01 \x01(\x04\x12+\n\x07records\x18\x02 \x03(\x0b\x32\x1a.twinledger.v1.StateRecord\"=\n\x16\x43onfirmArchivedRequest\x12\x0e\n\x06height\x18\x01 \x01(\x04\x12\x13\n\x0bheader_hash\x18\x02 \x01(\x0c\"*\n\x17\x43onfirmArchivedResponse\x12\x0f\n\x07\x61waited\x18\x01 \x01(\x08\x32\xbf\x02\n\rMirrorService\x12t\n\x15StreamCertifiedBlocks\x12+.twinledger.v1.StreamCertifiedBlocksRequest\x1a,.twinledger.v1.StreamCertifiedBlocksResponse0\x01\x12V\n\x0bStreamState\x12!.twinledger.v1.StreamStateRequest\x1a\".twinledger.v1.StreamStateResponse0\x01\x12`\n\x0f\x43onfirmArchived\x12%.twinledger.v1.ConfirmArchivedRequest\x1a&.twinledger.v1.ConfirmArchivedResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"twinledger/v1/mirror_service.proto\x12\rtwinledger.v1\"8\n\x0bStateRecord\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x08\n\x06_value\"I\n\rCertifiedBody\x12\x14\n\x0ctransactions\x18\x01 \x03(\x0c\x12\x10\n\x08receipts\x18\x02 \x03(\x0c\x12\x10\n\x08refusals\x18\x03 \x01(\x0c\"=\n\x0e\x43hangedRecords\x12+\n\x07records\x18\x01 \x03(\x0b\x32\x1a.twinledger.v1.StateRecord\"\x8a\x01\n\tBlockPart\x12\x0e\n\x06header\x18\x01 \x01(\x0c\x12*\n\x04\x62ody\x18\x02 \x01(\x0b\x32\x1c.twinledger.v1.CertifiedBody\x12.\n\x07\x63hanges\x18\x03 \x01(\x0b\x32\x1d.twinledger.v1.ChangedRecords\x12\x11\n\tcontinued\x18\x04 \x01(\x08\"3\n\x1cStreamCertifiedBlocksRequest\x12\x13\n\x0b\x66rom_height\x18\x01 \x01(\x04\"v\n\x1dStreamCertifiedBlocksResponse\x12\'\n\x05parts\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.BlockPart\x12\x18\n\x10\x63\x65rtified_height\x18\x02 \x01(\x04\x12\x12\n\ncheckpoint\x18\x03 \x01(\x0c\"\x14\n\x12StreamStateRequest\"R\n\x13StreamStateResponse\x12\x0e\n\x06height\x18\x01 \x01(\x04\x12+\n\x07records\x18\x02 \x03(\x0b\x32\x1a.twinledger.v1.StateRecord\"=\n\x16\x43onfirmArchivedRequest\x12\x0e\n\x06height\x18\x01 \x01(\x04\x12\x13\n\x0bheader_hash\x18\x02 \x01(\x0c\"*\n\x17\x43onfirmArchivedResponse\x12\x0f\n\x07\x61waited\x18\x01 \x01(\x08\x32\xbf\x02\n\rMirrorService\x12t\n\x15StreamCertifiedBlocks\x12+.twinledger.v1.StreamCertifiedBlocksRequest\x1a,.twinledger.v1.StreamCertifiedBlocksResponse0\x01\x12V\n\x0bStreamState\x12!.twinledger.v1.StreamStateRequest\x1a\".twinledger.v1.StreamStateResponse0\x01\x12`\n\x0f\x43onfirmArchived\x12%.twinledger.v1.ConfirmArchivedRequest\x1a&.twinledger.v1.ConfirmArchivedResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,15 +42,15 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_STREAMCERTIFIEDBLOCKSREQUEST']._serialized_start=390
   _globals['_STREAMCERTIFIEDBLOCKSREQUEST']._serialized_end=441
   _globals['_STREAMCERTIFIEDBLOCKSRESPONSE']._serialized_start=443
-  _globals['_STREAMCERTIFIEDBLOCKSRESPONSE']._serialized_end=541
-  _globals['_STREAMSTATEREQUEST']._serialized_start=543
-  _globals['_STREAMSTATEREQUEST']._serialized_end=563
-  _globals['_STREAMSTATERESPONSE']._serialized_start=565
-  _globals['_STREAMSTATERESPONSE']._serialized_end=647
-  _globals['_CONFIRMARCHIVEDREQUEST']._serialized_start=649
-  _globals['_CONFIRMARCHIVEDREQUEST']._serialized_end=710
-  _globals['_CONFIRMARCHIVEDRESPONSE']._serialized_start=712
-  _globals['_CONFIRMARCHIVEDRESPONSE']._serialized_end=754
-  _globals['_MIRRORSERVICE']._serialized_start=757
-  _globals['_MIRRORSERVICE']._serialized_end=1076
+  _globals['_STREAMCERTIFIEDBLOCKSRESPONSE']._serialized_end=561
+  _globals['_STREAMSTATEREQUEST']._serialized_start=563
+  _globals['_STREAMSTATEREQUEST']._serialized_end=583
+  _globals['_STREAMSTATERESPONSE']._serialized_start=585
+  _globals['_STREAMSTATERESPONSE']._serialized_end=667
+  _globals['_CONFIRMARCHIVEDREQUEST']._serialized_start=669
+  _globals['_CONFIRMARCHIVEDREQUEST']._serialized_end=730
+  _globals['_CONFIRMARCHIVEDRESPONSE']._serialized_start=732
+  _globals['_CONFIRMARCHIVEDRESPONSE']._serialized_end=774
+  _globals['_MIRRORSERVICE']._serialized_start=777
+  _globals['_MIRRORSERVICE']._serialized_end=1096
 # @@protoc_insertion_point(module_scope)

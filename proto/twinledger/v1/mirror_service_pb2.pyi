@@ -149,8 +149,13 @@ class StreamCertifiedBlocksResponse(google.protobuf.message.Message):
 
     PARTS_FIELD_NUMBER: builtins.int
     CERTIFIED_HEIGHT_FIELD_NUMBER: builtins.int
+    CHECKPOINT_FIELD_NUMBER: builtins.int
     certified_height: builtins.int
     """The newest height that this node has executed and knows to be certified. No block here is newer."""
+    checkpoint: builtins.bytes
+    """Only if all blocks up to `certified_height` have now been sent: that head as transparency-log
+    clients want it, a signed note with the line of this node's log key before the cosignatures.
+    """
     @property
     def parts(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___BlockPart]:
         """The blocks in order of height, without a gap."""
@@ -160,8 +165,9 @@ class StreamCertifiedBlocksResponse(google.protobuf.message.Message):
         *,
         parts: collections.abc.Iterable[global___BlockPart] | None = ...,
         certified_height: builtins.int = ...,
+        checkpoint: builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["certified_height", b"certified_height", "parts", b"parts"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["certified_height", b"certified_height", "checkpoint", b"checkpoint", "parts", b"parts"]) -> None: ...
 
 global___StreamCertifiedBlocksResponse = StreamCertifiedBlocksResponse
 

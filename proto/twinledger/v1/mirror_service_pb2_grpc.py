@@ -62,7 +62,8 @@ class MirrorServiceServicer(object):
 
     def StreamCertifiedBlocks(self, request, context):
         """Certified blocks in order, following the chain without end. The first message comes at once,
-        even if it has no block.
+        even if it has no block. It ends with PRUNED if the node drops a block's records between two of
+        its parts: ask for that block again.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -78,7 +79,8 @@ class MirrorServiceServicer(object):
 
     def ConfirmArchived(self, request, context):
         """Confirms that the caller has durably stored the bodies of blocks, so that the node may prune
-        them. It has an effect only if the node's configuration names the caller as its archive.
+        them. It has an effect only if the node's configuration names the caller as its archive. Repeat
+        it at least once a minute: a node that starts prunes nothing until it has a confirmation.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

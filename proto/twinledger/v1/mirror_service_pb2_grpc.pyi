@@ -29,7 +29,8 @@ class MirrorServiceStub:
         twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksResponse,
     ]
     """Certified blocks in order, following the chain without end. The first message comes at once,
-    even if it has no block.
+    even if it has no block. It ends with PRUNED if the node drops a block's records between two of
+    its parts: ask for that block again.
     """
 
     StreamState: grpc.UnaryStreamMultiCallable[
@@ -45,7 +46,8 @@ class MirrorServiceStub:
         twinledger.v1.mirror_service_pb2.ConfirmArchivedResponse,
     ]
     """Confirms that the caller has durably stored the bodies of blocks, so that the node may prune
-    them. It has an effect only if the node's configuration names the caller as its archive.
+    them. It has an effect only if the node's configuration names the caller as its archive. Repeat
+    it at least once a minute: a node that starts prunes nothing until it has a confirmation.
     """
 
 class MirrorServiceAsyncStub:
@@ -59,7 +61,8 @@ class MirrorServiceAsyncStub:
         twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksResponse,
     ]
     """Certified blocks in order, following the chain without end. The first message comes at once,
-    even if it has no block.
+    even if it has no block. It ends with PRUNED if the node drops a block's records between two of
+    its parts: ask for that block again.
     """
 
     StreamState: grpc.aio.UnaryStreamMultiCallable[
@@ -75,7 +78,8 @@ class MirrorServiceAsyncStub:
         twinledger.v1.mirror_service_pb2.ConfirmArchivedResponse,
     ]
     """Confirms that the caller has durably stored the bodies of blocks, so that the node may prune
-    them. It has an effect only if the node's configuration names the caller as its archive.
+    them. It has an effect only if the node's configuration names the caller as its archive. Repeat
+    it at least once a minute: a node that starts prunes nothing until it has a confirmation.
     """
 
 class MirrorServiceServicer(metaclass=abc.ABCMeta):
@@ -91,7 +95,8 @@ class MirrorServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[collections.abc.Iterator[twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksResponse], collections.abc.AsyncIterator[twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksResponse]]:
         """Certified blocks in order, following the chain without end. The first message comes at once,
-        even if it has no block.
+        even if it has no block. It ends with PRUNED if the node drops a block's records between two of
+        its parts: ask for that block again.
         """
 
     @abc.abstractmethod
@@ -111,7 +116,8 @@ class MirrorServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.mirror_service_pb2.ConfirmArchivedResponse, collections.abc.Awaitable[twinledger.v1.mirror_service_pb2.ConfirmArchivedResponse]]:
         """Confirms that the caller has durably stored the bodies of blocks, so that the node may prune
-        them. It has an effect only if the node's configuration names the caller as its archive.
+        them. It has an effect only if the node's configuration names the caller as its archive. Repeat
+        it at least once a minute: a node that starts prunes nothing until it has a confirmation.
         """
 
 def add_MirrorServiceServicer_to_server(servicer: MirrorServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...

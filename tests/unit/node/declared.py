@@ -4,12 +4,13 @@ from twinledger.node.calls.methods import Service, declared_methods
 from twinledger.node.services.consortium_service import ConsortiumService
 from twinledger.node.services.health_service import HealthService, ReflectionService
 from twinledger.node.services.ledger_service import LedgerService
+from twinledger.node.services.mirror_service import MirrorService
 from twinledger.node.services.operator_service import OperatorService
 from twinledger.node.services.peer_service import PeerService
 from twinledger.node.services.twin_service import TwinService
 
 SERVICES: tuple[type[Service], ...] = (
-    *(LedgerService, TwinService, ConsortiumService, OperatorService),
+    *(LedgerService, TwinService, ConsortiumService, MirrorService, OperatorService),
     *(PeerService, HealthService, ReflectionService),
 )
 DECLARED = {

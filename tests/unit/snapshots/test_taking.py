@@ -25,6 +25,7 @@ from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.peer_service import PeerService
 from twinledger.node.services.updates import Updates
+from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.taking import SnapshotTaker, SnapshotThreads
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.snapshots.content import remembered
@@ -77,7 +78,12 @@ def grown(made: Callable[[int], Path], tmp_path: Path) -> Iterator[Grown]:
 
 
 def taking(
-    chain: Chain, *, every: int = 100, keep_blocks: int = 0, certified: int = 1 << 60
+    chain: Chain,
+    *,
+    every: int = 100,
+    keep_blocks: int = 0,
+    certified: int = 1 << 60,
+    archive: Archive | None = None,
 ) -> SnapshotTaker:
     newest = chain.folder.snapshots.newest()
     return SnapshotTaker(
@@ -91,6 +97,7 @@ def taking(
         ),
         every=every,
         keep_blocks=keep_blocks,
+        archive=archive or Archive(None),
         certified=lambda: certified,
         newest=newest.manifest if newest else None,
     )
@@ -242,6 +249,27 @@ def test_nothing_above_the_certified_height_is_pruned(grown: Grown) -> None:
     looked(taking(chain))
     looked(taking(chain, keep_blocks=1, certified=50), 3)
     assert chain.stores.log.oldest == 51
+
+
+def test_pruning_waits_for_the_archive_and_says_so(grown: Grown) -> None:
+    chain, archive = grown(1100), Archive("utility/mirror")
+    work = taking(chain, keep_blocks=40, archive=archive)
+    assert not archive.confirm("maintenance/mirror", 1100)
+    looked(work, 2)
+    assert (chain.stores.log.oldest, chain.stores.chain.receipts_from) == (1, 0)
+    assert (
+        "confirmed nothing since this node started (blocks held back: 77)" in archive.warnings()[0]
+    )
+
+    assert archive.confirm("utility/mirror", 30)
+    looked(work, 2)
+    assert chain.stores.log.oldest == chain.stores.chain.receipts_from == 31
+    assert "only the blocks up to 30 (blocks held back: 46)" in archive.warnings()[0]
+
+    archive.confirm("utility/mirror", 1100)
+    looked(work, 2)
+    assert chain.stores.log.oldest == 77, "the other limits still hold"
+    assert archive.warnings() == []
 
 
 def test_transactions_that_could_be_replayed_keep_their_receipts(tmp_path: Path) -> None:

@@ -131,7 +131,7 @@ def installed(ledger: Ledger, files: SnapshotFiles) -> Iterator[None]:
     """Lets the ledger answer from a chain that was made from a snapshot."""
     path, original = ledger.folder / "installed", ledger.stored.store
     install_chain(path, files, original.header_bytes(0), NoBodies(), check_room=None)
-    store = ChainStore(Database(path, REBUILD_CHAIN, cache_bytes=1 << 20), NoBodies(), 4)
+    store = ChainStore(Database(path, REBUILD_CHAIN, cache_bytes=1 << 20), NoBodies(), 4, 0)
     store.resume()
     ledger.stored.store = store
     try:

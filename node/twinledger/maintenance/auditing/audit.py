@@ -22,8 +22,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.comparison import differences
 from twinledger.maintenance.auditing.findings import Finding, Findings, Report
 from twinledger.maintenance.auditing.heads import certificate_faults, head_faults, mark_faults
-from twinledger.maintenance.auditing.replay import Replay
+from twinledger.maintenance.auditing.replay import Replay, Retention
 from twinledger.maintenance.auditing.tolerance import Tolerance, tree_faults
+from twinledger.storage.chain.changed_records import read_kept
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     OLDEST_KEY,
@@ -180,7 +181,8 @@ class _Audit:
             return None
         self._log_end = anchor
         applied, oldest = self._extent(chain, state)
-        replay = self._start_replay(genesis, anchor, max(1, applied - oldest), checks)
+        retention = Retention(max(1, applied - oldest), _kept_changes_bytes(chain))
+        replay = self._start_replay(genesis, anchor, retention, checks)
         if replay is None:
             return None
         try:
@@ -193,11 +195,11 @@ class _Audit:
         return replay
 
     def _start_replay(
-        self, genesis: Genesis, anchor: Position, kept_heights: int, checks: ThreadPoolExecutor
+        self, genesis: Genesis, anchor: Position, retention: Retention, checks: ThreadPoolExecutor
     ) -> Replay | None:
         """Returns a replay that starts at genesis, or at the snapshot where the log begins."""
         if anchor.index == 0:
-            return Replay.create(self.scratch, genesis, kept_heights, checks)
+            return Replay.create(self.scratch, genesis, retention, checks)
         try:
             files = SnapshotFolder(self.folder / "snapshots").newest()
             if files is None or files.manifest.height < anchor.index:
@@ -205,7 +207,7 @@ class _Audit:
                 self._report(anchor.index, "snapshots", "the snapshot to begin with", problem)
                 return None
             self._first_snapshot = files.manifest
-            return Replay.upon(self.scratch, genesis, files, kept_heights, checks)
+            return Replay.upon(self.scratch, genesis, files, retention, checks)
         except LedgerError as error:
             self._report(anchor.index, "snapshots", "the newest snapshot", error.detail)
             return None
@@ -336,6 +338,14 @@ class _Audit:
         if error.code is not Code.DATA_DAMAGED and error.code is not Code.FORMAT_UNKNOWN:
             raise error
         self._report(height, store, record, error.detail)
+
+
+def _kept_changes_bytes(chain: View | None) -> int:
+    """Returns the size of the changed records that a chain claims to keep."""
+    with suppress(LedgerError):  # the comparison reports unreadable records
+        if chain is not None and (kept := read_kept(chain)):
+            return kept.size_bytes
+    return 0
 
 
 def _has_records(chain: View) -> bool:

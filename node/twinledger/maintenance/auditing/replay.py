@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.consensus import Entry
 from twinledger.consortium.files.genesis import Genesis
@@ -25,6 +25,13 @@ from twinledger.storage.snapshots.install import install_chain
 _CACHE_BYTES: Final = 32 << 20
 _AHEAD: Final = 32
 """The number of blocks whose signatures are checked ahead of their execution."""
+
+
+class Retention(NamedTuple):
+    """How much of the past the audited chain keeps. The replay keeps exactly as much."""
+
+    kept_heights: int
+    kept_changes_bytes: int
 
 
 @dataclass(slots=True)
@@ -45,7 +52,7 @@ class Replay:
 
     @classmethod
     def create(
-        cls, folder: Path, genesis: Genesis, kept_heights: int, checks: Executor
+        cls, folder: Path, genesis: Genesis, retention: Retention, checks: Executor
     ) -> "Replay":
         """Returns a replay that starts with the genesis block, in an existing folder.
 
@@ -54,7 +61,7 @@ class Replay:
         """
         database = _new_database(folder / "expected")
         written = _new_database(folder / "written")
-        chain = ChainStore(database, NoBodies(), kept_heights)
+        chain = ChainStore(database, NoBodies(), *retention)
         replay = cls(genesis, chain, database, written, checks)
         replay._apply(genesis_block(genesis))
         return replay
@@ -65,7 +72,7 @@ class Replay:
         folder: Path,
         genesis: Genesis,
         files: SnapshotFiles,
-        kept_heights: int,
+        retention: Retention,
         checks: Executor,
     ) -> "Replay":
         """Returns a replay that starts at a snapshot, which is verified except for its head.
@@ -77,7 +84,7 @@ class Replay:
         header = genesis_block(genesis).header_bytes
         install_chain(folder / "expected", files, header, NoBodies(), check_room=None)
         database = Database(folder / "expected", REBUILD_CHAIN, cache_bytes=_CACHE_BYTES)
-        chain = ChainStore(database, NoBodies(), kept_heights)
+        chain = ChainStore(database, NoBodies(), *retention)
         chain.resume()
         written = _new_database(folder / "written")
         return cls(genesis, chain, database, written, checks, files.manifest.height)

@@ -21,6 +21,7 @@ from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader, NoBodies
 from twinledger.storage.chain.record_names import name_record
 from twinledger.storage.chain.records import (
+    KEPT_CHANGES_KEY,
     OLDEST_KEY,
     RECEIPTS_FROM_KEY,
     decode_list,
@@ -63,7 +64,9 @@ class Tolerance:
             return False
         if kind in _OF_TREES and not old:
             return self._renamed(kind, value) == self._renamed(kind, record)
-        return kind in _OF_TREES or key == OLDEST_KEY or (old and value is None and kind in b"to")
+        if kind in _OF_TREES or key in (OLDEST_KEY, KEPT_CHANGES_KEY):
+            return True
+        return old and value is None and kind in b"tow"
 
     def _renamed(self, kind: bytes, record: bytes | None) -> object:
         """Returns a tree record with the heights of older pages replaced by the start height."""

@@ -21,6 +21,7 @@ from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
 from twinledger.node.resources import Resources
+from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.backup import BackupSender
 from twinledger.v1 import operator_service_pb2 as pb
 
@@ -45,6 +46,7 @@ class OperatorService:
     monitors: Monitors
     connections: ConnectionWatch
     heads: Heads
+    archive: Archive
     backups: BackupSender
     started_s: float
 
@@ -179,6 +181,7 @@ class OperatorService:
         warnings += self.monitors.shutting_out.warnings()
         warnings += self._voter_warnings()
         warnings += self.connections.warnings()
+        warnings += self.archive.warnings()
         if self.resources.records.insecure:
             warnings.append("Nothing is encrypted: transport.insecure is set in node.toml.")
         elif own := self.resources.records.own:

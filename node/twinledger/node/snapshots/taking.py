@@ -2,7 +2,8 @@
 
 Snapshots let a new or lagging node catch up without replaying every block. After one is taken,
 consensus sees the log only from shortly before it, but nothing is deleted. Only the retention
-policy deletes blocks, and never one that consensus may still send or that is not yet certified.
+policy deletes blocks, and never one that consensus may still send, that is not yet certified, or
+that the member's archive has not confirmed.
 """
 
 import asyncio
@@ -14,6 +15,7 @@ from typing import Final
 
 from twinledger.consensus import Index
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.snapshots.archive import Archive
 from twinledger.storage.chain.store import ChainSnapshot
 from twinledger.storage.disk.failure import OutOfFiles
 from twinledger.storage.folder.data_folder import Stores
@@ -53,6 +55,7 @@ class SnapshotTaker:
     """The least number of blocks between two snapshots; 0 disables them."""
     keep_blocks: int
     """How many block bodies are retained; 0 for all."""
+    archive: Archive
     certified: Callable[[], int]
     """Returns the newest certified height."""
     newest: Manifest | None = None
@@ -158,12 +161,13 @@ class SnapshotTaker:
             self._remembered = await loop.run_in_executor(
                 self.threads.snapshots, remembered, chain, applied
             )
-        oldest = min(
+        wanted = min(
             applied + 1 - self.keep_blocks,
             self.certified() + 1,
             self._remembered.start,
             log.first_index(),
         )
+        oldest = self.archive.limit(min(log.oldest, chain.receipts_from), wanted)
         if oldest > chain.receipts_from:
             step = min(oldest, chain.receipts_from + PRUNED_AT_ONCE)
             await loop.run_in_executor(self.threads.execution, chain.prune_receipts, step)

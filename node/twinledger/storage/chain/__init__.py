@@ -4,6 +4,7 @@ All of it is derived from the log, so it is never synced. It does not execute bl
 results. State kinds and their indexes come from ``twins.state_kinds``.
 
 Read in this order: ``records`` (the layout), ``reader`` and ``trees`` (reading), ``store``
-(applying blocks, pruning), ``past`` (earlier heights), ``proofs``, ``set_changes`` (the changes of
-the witness set) and ``record_names`` (descriptions of records, for audits).
+(applying blocks, pruning), ``changed_records`` (for mirrors), ``past`` (earlier heights),
+``proofs``, ``set_changes`` (the changes of the witness set) and ``record_names`` (descriptions of
+records, for audits).
 """

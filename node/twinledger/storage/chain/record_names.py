@@ -49,6 +49,10 @@ def _oldest(_: bytes, value: bytes) -> Named:
     return Named("oldest height whose state is kept", _number(value))
 
 
+def _kept_changes(_key: bytes, _value: bytes) -> Named:
+    return Named("extent of the changed records that are kept", None)
+
+
 def _state(key: bytes, _: bytes) -> Named:
     return Named(f"state at '{_text(key)}'", None)
 
@@ -103,4 +107,6 @@ _NAMES: Final[dict[bytes, Callable[[bytes, bytes], Named]]] = {
     b"t": _location,
     b"u": _update,
     b"v": _of_block("updates made by block"),
+    b"w": _of_block("records changed by block"),
+    b"x": _kept_changes,
 }

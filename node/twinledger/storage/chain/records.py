@@ -15,6 +15,11 @@ v height u64                the same updates by their block, for snapshots: for 
                             u32, version u64, transaction u32, operation u32, transaction id 32,
                             TWIN; nothing for a block without any
 
+For mirrors (``changed_records``):
+
+w height u64, part u32      a part of the records that the block changed: a ChangedRecords message
+x                           the oldest height of those: u64, and their size: u64; nothing for none
+
 The indexes of ``twins.state_kinds``, each under its own tag, with empty values:
 
 i TARGET / NAME / SOURCE    the relationships that point to a twin
@@ -47,8 +52,9 @@ APPLIED_KEY: Final = b"a"
 RECEIPTS_FROM_KEY: Final = b"b"
 OLDEST_KEY: Final = b"p"
 STATE_PREFIX: Final = b"s"
+KEPT_CHANGES_KEY: Final = b"x"
 _REPLACED: Final = b"o"
-_OWN_TAGS: Final = b"abcghkmnoprstuv"
+_OWN_TAGS: Final = b"abcghkmnoprstuvwx"
 
 _HEIGHT: Final = struct.Struct(">Q")
 _NUMBERED: Final = struct.Struct(">cQ")
@@ -143,6 +149,11 @@ def update_key(twin_id: str, version: int) -> bytes:
 def block_updates_key(height: int) -> bytes:
     """Returns the key of all updates that a block made."""
     return _NUMBERED.pack(b"v", height)
+
+
+def changed_records_key(height: int, part: int) -> bytes:
+    """Returns the key of one part of the records that a block changed."""
+    return b"w" + _LOCATION.pack(height, part)
 
 
 def after_prefix(prefix: bytes) -> bytes:

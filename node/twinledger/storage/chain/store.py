@@ -25,6 +25,7 @@ from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree import TreeUpdate
 from twinledger.ledger.trees.state_tree_page import PageKey
+from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES, keeping_changes
 from twinledger.storage.chain.reader import Bodies, ChainReader
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
@@ -105,6 +106,7 @@ class ChainStore(ChainReader):
         database: Database,
         bodies: Bodies,
         kept_heights: int,
+        kept_changes_bytes: int,
         check_read: CheckRead | None = None,
     ) -> None:
         """Use `create` and `open` instead. Only an audit fills a chain that has no log."""
@@ -112,6 +114,7 @@ class ChainStore(ChainReader):
         super().__init__(database, bodies, self._pages)
         self._database = database
         self._kept_heights = kept_heights
+        self._kept_changes_bytes = kept_changes_bytes
         self.check_read = check_read
         """Called at each read of a snapshot; None where reads are not limited."""
         self._slots = BoundedSemaphore(MAX_SNAPSHOTS)
@@ -152,6 +155,7 @@ class ChainStore(ChainReader):
         log: LogStore,
         *,
         kept_heights: int = KEPT_HEIGHTS,
+        kept_changes_bytes: int = KEPT_CHANGES_BYTES,
         check_read: CheckRead | None = None,
     ) -> Self:
         """Opens the chain, and checks it for consistency and against the log.
@@ -160,6 +164,7 @@ class ChainStore(ChainReader):
         be replayed. That is why the operator of a damaged chain is advised to move it away.
 
         `kept_heights` is the number of heights before the newest whose state can be proven.
+        `kept_changes_bytes` is the budget for the records that the newest blocks changed.
 
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
@@ -169,7 +174,7 @@ class ChainStore(ChainReader):
             cls.create(path)
         database = Database(path, REBUILD_CHAIN, cache_bytes=CACHE_BYTES)
         try:
-            store = cls(database, log, kept_heights, check_read)
+            store = cls(database, log, kept_heights, kept_changes_bytes, check_read)
             store._check(log)
         except BaseException:
             database.close()
@@ -211,6 +216,9 @@ class ChainStore(ChainReader):
         yield from changes_of(execution)
         yield from _tree_and_index_changes(self, execution)
         yield from pruning_changes(self._database, self._oldest, oldest)
+        yield from keeping_changes(
+            self._database, execution.header.height, execution.writes, self._kept_changes_bytes
+        )
 
     def _keep_pages(self, tree: TreeUpdate) -> None:
         for key in tree.stale:

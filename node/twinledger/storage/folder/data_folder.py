@@ -33,6 +33,7 @@ from twinledger.consortium.files.genesis import Genesis, chain_id
 from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
 from twinledger.storage.chain.store import KEPT_HEIGHTS, ChainStore
 from twinledger.storage.disk.database import CheckRead
 from twinledger.storage.disk.durable_file import write_durably
@@ -175,11 +176,16 @@ class DataFolder:
             raise LedgerError(Code.DATA_MISSING, str(path))
 
     def open_stores(
-        self, *, kept_heights: int = KEPT_HEIGHTS, check_read: CheckRead | None = None
+        self,
+        *,
+        kept_heights: int = KEPT_HEIGHTS,
+        kept_changes_bytes: int = KEPT_CHANGES_BYTES,
+        check_read: CheckRead | None = None,
     ) -> Stores:
         """Opens and checks the log, then the stores derived from it. Works on a full disk too.
 
         `kept_heights` is the number of heights before the newest whose state can be proven.
+        `kept_changes_bytes` is the budget for the records that the newest blocks changed.
 
         Raises:
             LedgerError: DATA_DAMAGED, DATA_IN_USE.
@@ -201,7 +207,11 @@ class DataFolder:
             if executed < log.oldest - 1:
                 self._rebuild_chain(log)
             chain = ChainStore.open(
-                self.path / "chain", log, kept_heights=kept_heights, check_read=check_read
+                self.path / "chain",
+                log,
+                kept_heights=kept_heights,
+                kept_changes_bytes=kept_changes_bytes,
+                check_read=check_read,
             )
             opened.callback(chain.close)
             heads = HeadBook.open(self.path / "heads")

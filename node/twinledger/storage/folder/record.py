@@ -5,7 +5,7 @@ between; the first two and the last keep their meaning for ever, so that an old 
 unknown format from a damaged file.
 
     twinledger data folder
-    format 2
+    format 3
     node NODE
     chain 64 hex digits
     sha256 64 hex digits
@@ -24,7 +24,7 @@ from twinledger.consensus import NodeId
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.disk.failure import damaged
 
-FORMAT: Final = 2
+FORMAT: Final = 3
 """Until release 1.0 it rises whenever execution or the stored records change."""
 _FIRST_LINE: Final = "twinledger data folder"
 
