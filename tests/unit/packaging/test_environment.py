@@ -35,6 +35,7 @@ case "$*" in
     *_base_executable*) cat "${{0%/bin/*}}/base" ;;
     "-m pip "*"--only-binary :all: plyvel") {wheel} ;;
     "-m pip "*"index versions plyvel") {index} ;;
+    "-m pip "*".txt pip") ;;
     "-m pip "*)
         echo build >>builds
         {install} ;;
