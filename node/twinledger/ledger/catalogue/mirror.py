@@ -7,6 +7,7 @@ from twinledger.ledger.catalogue.entry import (
     EXISTS,
     FULL,
     INVALID,
+    LOST,
     MISSING,
     STATE,
     UNKNOWN_CALLER,
@@ -20,6 +21,67 @@ MIRROR: dict[Code, Entry] = {
         "Start the database, or correct its address. The mirror continues by itself.",
         DOWN,
         waiting_helps=True,
+    ),
+    Code.DATABASE_FULL: Entry(
+        "The mirror's database has no room",
+        "Make room on its disk. Nothing is lost, and the mirror continues by itself.",
+        FULL,
+        waiting_helps=True,
+    ),
+    Code.DATABASE_READ_ONLY: Entry(
+        "The mirror lacks a permission for its database",
+        "Let the mirror's user write the file and its folder. With PostgreSQL, name the primary "
+        "server and a role that owns the database.",
+        DOWN,
+        waiting_helps=True,
+    ),
+    Code.DATABASE_DAMAGED: Entry(
+        "The mirror's database is damaged",
+        "Restore a backup, or start the mirror on an empty database. Keep the damaged one: it may "
+        "hold history that the node has pruned.",
+        LOST,
+    ),
+    Code.DATABASE_FOREIGN: Entry(
+        "The database is not a mirror's, and was left as it is",
+        "Give the mirror a new file, or an empty database with the encoding UTF8.",
+        STATE,
+    ),
+    Code.DATABASE_OF_OTHER_CHAIN: Entry(
+        "The database mirrors another ledger, and was left as it is",
+        "Give this ledger's mirror a database of its own, or correct the profile.",
+        STATE,
+    ),
+    Code.DATABASE_NEWER: Entry(
+        "A newer version of twinledger wrote the database, which was left as it is",
+        "Upgrade twinledger, or give this version an empty database.",
+        STATE,
+    ),
+    Code.DATABASE_OLDER: Entry(
+        "An older version of twinledger wrote the database, which was left as it is",
+        "Start the mirror on an empty database, which it fills from its node. Keep the old one if "
+        "it holds history that the node has pruned.",
+        STATE,
+    ),
+    Code.DATABASE_IN_USE: Entry(
+        "Another program is writing to the mirror's database",
+        "Stop the other mirror or program, or give this mirror a database of its own.",
+        DOWN,
+        waiting_helps=True,
+    ),
+    Code.BLOCK_OUT_OF_ORDER: Entry(
+        "The block does not follow the newest one in the mirror's database",
+        "Nothing was stored. The mirror continues from its newest block.",
+        STATE,
+    ),
+    Code.STATE_MISMATCH: Entry(
+        "The copied state is not the one that the members certified",
+        "The mirror copies it again. If that keeps failing, audit its node (docs/audit.md).",
+        LOST,
+    ),
+    Code.QUESTION_TOO_SLOW: Entry(
+        "The mirror's database did not answer in time",
+        "Ask for less: a narrower filter, a shorter period, or a coarser resolution.",
+        FULL,
     ),
     # Following the node.
     Code.MIRROR_NOT_READY: Entry(

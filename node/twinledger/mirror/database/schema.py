@@ -7,10 +7,10 @@ There are three groups:
 * History tables are derived from blocks. They only grow, except when a recovery cuts blocks off.
 
 Times are microseconds since 1970, because the ledger's times exceed every database's calendar.
-Hashes and ids are lowercase hex.
+Hashes and ids are lowercase hex. Code that derives a row gives a tuple in the order of the columns.
 """
 
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from sqlalchemy import (
     BigInteger,
@@ -23,12 +23,16 @@ from sqlalchemy import (
     MetaData,
     Table,
     Text,
+    text,
 )
 
 VERSION: Final = 1
 """Raise it with every change of the tables."""
 
 metadata: Final = MetaData()
+
+Values: TypeAlias = tuple[Any, ...]
+"""A row, or its key, in the order of the table's columns."""
 
 _NAME: Final = Text().with_variant(Text(collation="C"), "postgresql")
 """Text that sorts by bytes in both databases."""
@@ -56,15 +60,24 @@ def _value() -> tuple[Column[Any], ...]:
     )
 
 
-def _origin() -> tuple[Column[Any], ...]:
+def _origin(*, may_be_unknown: bool = False) -> tuple[Column[Any], ...]:
     """Returns the columns of a write's source. `authors` are separated by spaces."""
     return (
         _required("authors"),
         Column("observed_at_us", BigInteger),
         _required("block_time_us", BigInteger),
         _required("height", BigInteger),
-        _required("transaction_index", Integer),
-        _required("transaction_id"),
+        Column("transaction_index", Integer, nullable=may_be_unknown),
+        Column("transaction_id", _NAME, nullable=may_be_unknown),
+    )
+
+
+def _by_text(name: str, *leading: str) -> Index:
+    """Returns an index of texts. It has only their beginnings: PostgreSQL refuses long entries."""
+    has_text = text("text IS NOT NULL")
+    beginning = text("substr(text, 1, 64)")
+    return Index(
+        name, *leading, beginning, "twin_id", sqlite_where=has_text, postgresql_where=has_text
     )
 
 
@@ -73,8 +86,13 @@ mirror: Final = _table(
     _key("chain_id"),
     _required("schema_version", Integer),
     Column("height", BigInteger),  # of records and state tables; NULL while they are being rebuilt
-    Column("history_from", BigInteger),  # from this height on, no block's body is missing
+    _required("history_from", BigInteger),  # from this height on, no block's body is missing
+    _required("changes_complete", Boolean),  # whether each key's last change is its newest value
+    _required("transaction_count", BigInteger),
+    _required("update_count", BigInteger),
+    _required("sample_count", BigInteger),
     Column("checkpoint", LargeBinary),  # the node's signed note for a head that `blocks` reaches
+    Column("proof", LargeBinary),  # a bundle that certifies a block of `blocks`, from genesis
 )
 
 records: Final = _table("records", _key("key", LargeBinary), _required("value", LargeBinary))
@@ -100,6 +118,7 @@ properties: Final = _table(
     *_value(),
     *_origin(),
     Index("properties_by_number", "path", "section", "number", "twin_id"),
+    _by_text("properties_by_text", "path", "section"),
 )
 relationships: Final = _table(
     "relationships",
@@ -119,6 +138,7 @@ series: Final = _table(
     *_value(),
     *_origin(),
     Index("series_by_number", "name", "number", "twin_id"),
+    _by_text("series_by_text", "name"),
 )
 totals: Final = _table(
     "totals",
@@ -132,17 +152,67 @@ totals: Final = _table(
     Column("max", Double),
     _required("sum", Double),
 )
-models: Final = _table("models", _key("model_id"), _required("name", Text), _required("json", Text))
-members: Final = _table("members", _key("name"), _required("json", Text))
+rules: Final = _table(
+    "rules",
+    _key("twin_id"),
+    _key("subject"),
+    _key("path"),
+    _key("effect"),  # grant or revoke
+    _required("reads", Boolean),
+    _required("permissions"),
+    Column("expires_at_us", BigInteger),
+    Index("rules_by_subject", "subject", "twin_id"),
+)
+models: Final = _table(
+    "models",
+    _key("model_id"),
+    _required("name", Text),
+    _required("extends"),
+    _required("json", Text),
+    *_origin(),
+)
+members: Final = _table("members", _key("name"), _required("admins"), _required("json", Text))
+removed_members: Final = _table("removed_members", _key("name"), _required("height", BigInteger))
+nodes: Final = _table(
+    "nodes",
+    _key("node_id"),
+    _required("member"),
+    _required("peer_address"),
+    _required("client_address"),
+    _required("voter", Boolean),
+    _required("disqualified", Boolean),
+    _required("leaving", Boolean),
+)
 identities: Final = _table(
     "identities",
     _key("identity"),
     _required("member"),
     _required("role"),
-    _required("revoked", Boolean),
+    _required("revoked", Boolean),  # by itself: see also `removed_members`
+    _required("public_key"),
+    Column("valid_from_us", BigInteger),
+    Column("valid_until_us", BigInteger),
 )
 proposals: Final = _table(
-    "proposals", _key("number", BigInteger), _required("status"), _required("json", Text)
+    "proposals",
+    _key("number", BigInteger),
+    _required("status"),
+    _required("kind"),
+    _required("proposer"),
+    _required("height", BigInteger),
+    _required("expires_at_us", BigInteger),
+    Column("decided_height", BigInteger),
+    _required("json", Text),
+)
+votes: Final = _table(
+    "votes", _key("proposal", BigInteger), _key("member"), _required("approves", Boolean)
+)
+twin_counts: Final = _table(
+    "twin_counts",
+    _key("model"),
+    _key("owner"),
+    _key("retired", Boolean),
+    _required("count", BigInteger),
 )
 
 # History tables.
@@ -152,7 +222,11 @@ blocks: Final = _table(
     _key("height", BigInteger),
     _required("time_us", BigInteger),
     _required("hash"),
-    Column("transactions", Integer),  # NULL if the node had pruned the body
+    # The four counts are NULL if the node had pruned the body.
+    Column("transactions", Integer),
+    Column("rejected", Integer),  # transactions without effect
+    Column("updates", Integer),
+    Column("samples", Integer),
     _required("certified_by"),  # the members that signed a head above it, separated by spaces
     _required("header", LargeBinary),
     Index("blocks_by_time", "time_us"),
@@ -162,12 +236,15 @@ transactions: Final = Table(
     metadata,
     _key("height", BigInteger),
     _key("transaction_index", Integer),
-    _required("transaction_id"),
+    Column("transaction_id", _NAME),  # NULL if it was not consumed; it has no authors then
     _required("authors"),
     _required("outcome"),
-    Column("code", _NAME),  # why it had no effect: the node's word, which no hash covers
     _required("signed", LargeBinary),
     _required("receipt", LargeBinary),
+    # Why it had no effect: the node's word, which no hash covers.
+    Column("code", _NAME),
+    Column("failed_operation", BigInteger),
+    Column("detail", Text),
     Index("transactions_by_id", "transaction_id"),
 )
 updates: Final = _table(
@@ -181,17 +258,21 @@ updates: Final = _table(
     _required("authors"),
     Column("observed_at_us", BigInteger),
     _required("block_time_us", BigInteger),
+    Index("updates_by_height", "height", "transaction_index", "operation_index"),
 )
 changes: Final = _table(
     # Every value that a twin's part has had. The last row of a key equals the state tables.
     "changes",
     _key("twin_id"),
-    _key("key"),  # reported/PATH, desired/PATH, relationship/NAME/TARGET, or twin
+    # reported/PATH, desired/PATH, relationship/NAME/TARGET, model, owner, retired or successor
+    _key("key"),
     _key("version", BigInteger),
     _required("removed", Boolean),
     *_value(),
     _required("time_us", BigInteger),  # the device's time if it was stated, else the block's
-    _required("height", BigInteger),
+    *_origin(may_be_unknown=True),
+    Column("copied_at_height", BigInteger),  # if it comes from a record, not from an operation
+    Index("changes_by_time", "twin_id", "key", "time_us", "version"),
 )
 samples: Final = _table(
     "samples",
@@ -200,6 +281,12 @@ samples: Final = _table(
     _key("time_us", BigInteger),
     _key("version", BigInteger),  # the update that recorded it
     _key("position", Integer),  # among that update's samples
-    Column("number", Double),
-    Column("json", Text),  # NULL for a double, which `number` holds exactly
+    *_value(),  # a double has only `number`, which is exact
+    _required("height", BigInteger),
 )
+
+STATE_TABLES: Final = (
+    *(twins, properties, relationships, series, totals, rules, models, members),
+    *(removed_members, nodes, identities, proposals, votes, twin_counts),
+)
+HISTORY_TABLES: Final = (blocks, transactions, updates, changes, samples)

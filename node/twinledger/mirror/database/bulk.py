@@ -1,0 +1,89 @@
+"""Writes many rows at once through the drivers, several times as fast as through SQLAlchemy."""
+# ruff: noqa: S608 - only the names of the schema's tables and columns become part of a statement
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
+
+from sqlalchemy import Column, Connection, Table
+
+from twinledger.mirror.database.connecting import driver_of, is_sqlite
+from twinledger.mirror.database.schema import Values
+
+_STAGED_ROWS_MIN: Final = 50
+"""From here on, it pays to copy rows into a temporary table and merge that."""
+_POSTGRESQL_TYPES: Final = {
+    "BigInteger": "int8",
+    "Boolean": "bool",
+    "Double": "float8",
+    "Integer": "int4",
+    "LargeBinary": "bytea",
+    "Text": "text",
+}
+
+
+def insert(connection: Connection, table: Table, rows: Sequence[Values]) -> None:
+    """Adds rows whose keys are new."""
+    if not rows:
+        return
+    if is_sqlite(connection):
+        _execute_many(connection, _insertion(table), rows)
+    else:
+        _copy(connection, table, table.name, rows)
+
+
+def upsert(connection: Connection, table: Table, rows: Sequence[Values]) -> None:
+    """Adds or replaces rows. No key may occur twice among them."""
+    others = (each.name for each in table.columns if not each.primary_key)
+    assignments = ", ".join(f'"{name}" = excluded."{name}"' for name in others)
+    replacing = f"ON CONFLICT ({_names(table.primary_key)}) DO UPDATE SET {assignments}"
+    if is_sqlite(connection) or len(rows) < _STAGED_ROWS_MIN:
+        _execute_many(connection, f"{_insertion(table)} {replacing}", rows)
+        return
+    staged, driver = f"staged_{table.name}", driver_of(connection)
+    driver.execute(f"CREATE TEMPORARY TABLE IF NOT EXISTS {staged} (LIKE {table.name})")
+    _copy(connection, table, staged, rows)
+    driver.execute(
+        f"INSERT INTO {table.name} SELECT * FROM {staged} {replacing}; TRUNCATE {staged}"
+    )
+
+
+def add_counts(connection: Connection, table: Table, rows: Sequence[Values]) -> None:
+    """Adds to the column `count` of rows, which are created if they are missing."""
+    adding = f"DO UPDATE SET count = {table.name}.count + excluded.count"
+    statement = f"{_insertion(table)} ON CONFLICT ({_names(table.primary_key)}) {adding}"
+    _execute_many(connection, statement, rows)
+
+
+def delete(connection: Connection, table: Table, keys: Sequence[Values]) -> None:
+    """Removes the rows whose keys begin with any of these, which have one length."""
+    if keys:
+        leading = list(table.primary_key)[: len(keys[0])]
+        condition = " AND ".join(f'"{each.name}" = ?' for each in leading) or "TRUE"
+        _execute_many(connection, f"DELETE FROM {table.name} WHERE {condition}", keys)
+
+
+def _insertion(table: Table) -> str:
+    marks = ", ".join("?" * len(table.columns))
+    return f"INSERT INTO {table.name} ({_names(table.columns)}) VALUES ({marks})"
+
+
+def _names(columns: Iterable[Column[Any]]) -> str:
+    return ", ".join(f'"{each.name}"' for each in columns)
+
+
+def _execute_many(connection: Connection, statement: str, rows: Sequence[Values]) -> None:
+    if not rows:
+        return
+    if is_sqlite(connection):
+        driver_of(connection).executemany(statement, rows).close()
+    else:
+        with driver_of(connection).cursor() as cursor:
+            cursor.executemany(statement.replace("?", "%s"), rows)
+
+
+def _copy(connection: Connection, table: Table, target: str, rows: Sequence[Values]) -> None:
+    statement = f"COPY {target} ({_names(table.columns)}) FROM STDIN (FORMAT BINARY)"
+    with driver_of(connection).cursor() as cursor, cursor.copy(statement) as copy:
+        copy.set_types([_POSTGRESQL_TYPES[type(each.type).__name__] for each in table.columns])
+        for row in rows:
+            copy.write_row(row)

@@ -1,0 +1,233 @@
+"""Connections to SQLite or PostgreSQL: many that read snapshots, and one that writes."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import re
+import sqlite3
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any, Final
+
+import psycopg
+from psycopg.conninfo import conninfo_to_dict
+from sqlalchemy import Connection, QueuePool, create_engine, event
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.failures import file_error, typed_errors
+from twinledger.mirror.database.position import identify
+
+TIME_LIMIT_S: Final = 10.0
+"""How long a snapshot may be used, unless its reader says otherwise."""
+READERS_MAX: Final = 32
+WAL_BYTES_MAX: Final = 64 << 20
+"""The size to which SQLite's write-ahead log is cut back."""
+
+_WAIT_S: Final = 5
+"""How long to wait for a connection or a lock."""
+_STEPS_BETWEEN_CLOCKS: Final = 20_000
+_POSTGRESQL_DEFAULTS: Final = {
+    "application_name": "twinledger mirror",
+    "connect_timeout": _WAIT_S,
+    # Without these, a server that vanished from the network would hold a thread for hours.
+    "keepalives_idle": 10,
+    "keepalives_interval": 5,
+    "tcp_user_timeout": 30_000,
+}
+_ADDRESS_FORM: Final = (
+    "a database is a file's path or postgresql://USER:PASSWORD@HOST:PORT/NAME, with special "
+    "characters in the password percent-encoded"
+)
+
+
+class Database:
+    """A mirror's database. Any thread may use it, and it connects only when it is used.
+
+    Attributes:
+        name: Its path or address for people, without user and password.
+        path: SQLite's file; None for PostgreSQL.
+    """
+
+    def __init__(self, name: str, path: Path | None, parameters: dict[str, Any]) -> None:
+        """Use `open`."""
+        self.name = name
+        self.path = path
+        self._parameters = parameters
+        self._dialect = "sqlite://" if path else "postgresql+psycopg://"
+        self._readers = create_engine(
+            self._dialect,
+            creator=self._connect_reader,
+            poolclass=QueuePool,
+            pool_size=READERS_MAX // 4,
+            max_overflow=READERS_MAX - READERS_MAX // 4,
+            pool_timeout=_WAIT_S,
+            pool_use_lifo=True,
+            pool_pre_ping=path is None,
+            hide_parameters=True,
+        )
+        event.listen(self._readers, "before_cursor_execute", _refuse_when_late)
+
+    @classmethod
+    def open(cls, url: str | Path) -> Database:
+        """Returns the database at ``postgresql://...``, ``sqlite:///PATH`` or a path.
+
+        Raises:
+            LedgerError: BAD_REQUEST. It never repeats the address, which may hold a password.
+        """
+        text = str(url)
+        if text.startswith(("postgresql://", "postgres://")):
+            parameters = _parse_address(text)
+            server = ":".join(str(parameters[key]) for key in ("host", "port") if key in parameters)
+            return cls(f"postgresql://{server}/{parameters.get('dbname', '')}", None, parameters)
+        text = text.removeprefix("sqlite:///")
+        if not text or re.search(r"^[\w+]+:/|password=|:[^/]*@|\0", text):
+            raise LedgerError(Code.BAD_REQUEST, _ADDRESS_FORM)
+        return cls(text, Path(text).resolve(), {})
+
+    @contextmanager
+    def reading(self, time_limit_s: float | None = TIME_LIMIT_S) -> Iterator[Connection]:
+        """Yields a connection that sees one snapshot and cannot write.
+
+        Raises:
+            LedgerError: QUESTION_TOO_SLOW after the time limit, MIRROR_NOT_READY if there are no
+                tables yet, or one of the codes that begin with DATABASE.
+        """
+        if self.path is not None and not os.path.exists(self.path):  # noqa: PTH110 - never raises
+            raise LedgerError(Code.MIRROR_NOT_READY, f"{self.name} does not exist yet")
+        with typed_errors(self.name), self._readers.connect() as connection, ExitStack() as stack:
+            self._begin_snapshot(connection, time_limit_s, stack)
+            if not connection.info.get("identified"):
+                if identify(connection, self.name) is None:
+                    raise LedgerError(Code.MIRROR_NOT_READY, f"{self.name} is still empty")
+                connection.info["identified"] = True
+            yield connection
+
+    def _begin_snapshot(
+        self, connection: Connection, time_limit_s: float | None, stack: ExitStack
+    ) -> None:
+        deadline = None if time_limit_s is None else time.monotonic() + time_limit_s
+        if self.path is None:
+            limit_ms = 0 if time_limit_s is None else max(1, round(time_limit_s * 1000))
+            connection.exec_driver_sql(
+                "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY;"
+                f"SET LOCAL statement_timeout = {limit_ms}; SET LOCAL jit = off; SELECT 1"
+            )
+        else:
+            connection.exec_driver_sql("BEGIN")
+            connection.exec_driver_sql("PRAGMA schema_version").all()  # takes the snapshot
+            if deadline is not None:
+                driver = driver_of(connection)
+                driver.set_progress_handler(
+                    lambda: time.monotonic() > deadline, _STEPS_BETWEEN_CLOCKS
+                )
+                stack.callback(driver.set_progress_handler, None, 0)
+        connection.execution_options(deadline=deadline)
+
+    @contextmanager
+    def writing(self) -> Iterator[Connection]:
+        """Yields the only connection that writes. It is for `Writer`.
+
+        Raises:
+            LedgerError: DATABASE_IN_USE if there is another one.
+        """
+        with ExitStack() as stack:
+            if self.path is not None:
+                stack.enter_context(self._locked_file(self.path))
+            engine = create_engine(self._dialect, creator=self._connect, hide_parameters=True)
+            stack.callback(engine.dispose)
+            connection = stack.enter_context(engine.connect())
+            if self.path is None:
+                self._lock_server(connection)
+            self._readers.dispose()  # they may have a file open that was deleted
+            yield connection
+
+    @contextmanager
+    def _locked_file(self, path: Path) -> Iterator[None]:
+        """Locks a file beside SQLite's, and creates SQLite's for its owner alone."""
+        with ExitStack() as stack:
+            try:
+                path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+                lock = os.open(f"{path}-lock", os.O_CREAT | os.O_RDWR, 0o600)
+                stack.callback(os.close, lock)
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                # Never open an existing one: closing it would drop the locks of our readers.
+                if not path.exists():
+                    for leftover in ("wal", "shm"):
+                        Path(f"{path}-{leftover}").unlink(missing_ok=True)
+                    path.touch(mode=0o600)
+            except BlockingIOError:
+                raise LedgerError(Code.DATABASE_IN_USE, self.name) from None
+            except OSError as error:
+                raise file_error(self.name, error) from None
+            yield
+
+    def _lock_server(self, connection: Connection) -> None:
+        """Takes a lock that ends with the connection, so no write can outlive it."""
+        locked, encoding = connection.exec_driver_sql(
+            "SELECT pg_try_advisory_lock(hashtext('twinledger'), "
+            "hashtext(coalesce(current_schema(), ''))), current_setting('server_encoding')"
+        ).one()
+        if not locked:
+            raise LedgerError(Code.DATABASE_IN_USE, self.name)
+        if encoding != "UTF8":
+            raise LedgerError(Code.DATABASE_FOREIGN, f"{self.name} has the encoding {encoding}")
+        # The server must notice a writer whose machine died, or its lock would stay for hours.
+        connection.exec_driver_sql(
+            "SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET jit = off;"
+            "SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0"
+        )
+        connection.commit()
+
+    def _connect(self, **options: Any) -> Any:
+        if self.path is None:
+            return psycopg.connect(**self._parameters, **options)
+        return sqlite3.connect(
+            f"{self.path.as_uri()}?mode=rw",
+            uri=True,
+            timeout=_WAIT_S,
+            isolation_level=None,
+            check_same_thread=False,
+        )
+
+    def _connect_reader(self) -> Any:
+        # A prepared statement would get one plan for all values, however selective they are.
+        driver = self._connect(prepare_threshold=None)
+        if self.path is not None:
+            driver.execute("PRAGMA query_only = ON")
+        return driver
+
+    def close(self) -> None:
+        """Closes the readers' connections."""
+        self._readers.dispose()
+
+
+def driver_of(connection: Connection) -> Any:
+    """Returns the connection of sqlite3 or psycopg beneath SQLAlchemy's."""
+    return connection.connection.driver_connection
+
+
+def is_sqlite(connection: Connection) -> bool:
+    """Returns whether a connection is to SQLite, and not to PostgreSQL."""
+    return connection.dialect.name == "sqlite"
+
+
+def _refuse_when_late(connection: Connection, *_statement: object) -> None:
+    """Ends a question of many short statements, none of which the database would interrupt."""
+    deadline = connection.get_execution_options().get("deadline")
+    if deadline is not None and time.monotonic() > deadline:
+        raise LedgerError(Code.QUESTION_TOO_SLOW)
+
+
+def _parse_address(url: str) -> dict[str, Any]:
+    try:
+        parameters = conninfo_to_dict(url)
+    except (psycopg.Error, UnicodeError):
+        raise LedgerError(Code.BAD_REQUEST, _ADDRESS_FORM) from None
+    # With a raw @ or / in it, parts of the password end up here, and from here in messages.
+    misread = any("@" in str(parameters.get(key, "")) for key in ("host", "dbname"))
+    if misread or not re.fullmatch(r"[0-9,]*", str(parameters.get("port", ""))):
+        raise LedgerError(Code.BAD_REQUEST, _ADDRESS_FORM)
+    return _POSTGRESQL_DEFAULTS | parameters | {"client_encoding": "utf8"}

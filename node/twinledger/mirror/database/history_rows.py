@@ -1,0 +1,120 @@
+"""Derives the rows of `blocks`, `transactions`, `updates` and `samples`. It is pure."""
+
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.ledger.receipt import Receipt, Refusal, stored_detail
+from twinledger.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.mirror.database.blocks import Body, CertifiedBlock
+from twinledger.mirror.database.schema import Values
+from twinledger.mirror.database.values import sample_columns
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.operations.telemetry import Record
+from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
+
+
+class Update(NamedTuple):
+    """A committed operation on a twin, parsed.
+
+    Attributes:
+        twin_id: The twin.
+        version: The version that it made.
+        operation: The operation's typed value.
+        origin: Its effective time, then the columns of its source.
+    """
+
+    twin_id: str
+    version: int
+    operation: Any
+    origin: Values
+
+
+@dataclass(slots=True)
+class HistoryRows:
+    """The rows of consecutive blocks, by table."""
+
+    blocks: list[Values] = field(default_factory=list)
+    transactions: list[Values] = field(default_factory=list)
+    updates: list[Values] = field(default_factory=list)
+    samples: list[Values] = field(default_factory=list)
+
+    def add(self, block: CertifiedBlock) -> list[Update] | None:
+        """Adds a block's rows. Returns its updates, or None if its body was pruned.
+
+        Raises:
+            LedgerError: MALFORMED or UNKNOWN_OPERATION, if only a newer version can read it.
+        """
+        header, body = block.header, block.body
+        if body is None and header.transactions_root == EMPTY_ROOT:
+            body = Body((), ())
+        updates = None
+        counts: Values = (None,) * 4
+        if body is not None:
+            samples_before = len(self.samples)
+            updates, rejected = self._add_body(header.height, header.time_us, body)
+            samples = len(self.samples) - samples_before
+            counts = (len(body.transactions), rejected, len(updates), samples)
+        identity = (header.height, header.time_us, header.hash().hex())
+        self.blocks.append((*identity, *counts, " ".join(block.certified_by), header.encode()))
+        return updates
+
+    def _add_body(self, height: int, time_us: int, body: Body) -> tuple[list[Update], int]:
+        if len(body.transactions) != len(body.receipts):
+            raise LedgerError(Code.MALFORMED, f"block {height} lacks receipts or transactions")
+        refusals = {refusal.index: refusal for refusal in body.refusals}
+        updates: list[Update] = []
+        rejected = 0
+        for index, (raw, encoded) in enumerate(zip(body.transactions, body.receipts, strict=True)):
+            receipt = Receipt.decode(encoded)
+            transaction_id, authors = None, ""
+            # One that was not consumed may be any bytes, and may name anybody as its author.
+            if receipt.consumed:
+                content = TransactionBody.FromString(SignedTransaction.FromString(raw).body)
+                transaction_id = receipt.transaction_id.hex()
+                authors = " ".join([author.identity for author in content.authors])
+                source = (authors, time_us, height, index, transaction_id)
+                updates += self._add_updates(content, receipt, source)
+            refusal = None
+            if not receipt.committed:
+                rejected += 1
+                refusal = refusals.get(index)
+            summary = (height, index, transaction_id, authors, receipt.outcome.value)
+            self.transactions.append((*summary, raw, encoded, *_refusal_columns(refusal)))
+        return updates, rejected
+
+    def _add_updates(self, body: TransactionBody, receipt: Receipt, source: Values) -> list[Update]:
+        authors, block_time_us, height, index, _ = source
+        updates = []
+        for number, event in enumerate(receipt.events):
+            if not event.version:  # only twins have versions
+                continue
+            operation = read_operation(body.operations[number], WIDEST_LIMITS).value
+            observed_us = operation.observed_at_us
+            key = (event.subject, event.version)
+            self.updates.append(
+                (*key, event.kind.value, height, index, number, authors, observed_us, block_time_us)
+            )
+            time_us = block_time_us if observed_us is None else observed_us
+            updates.append(Update(*key, operation, (time_us, authors, observed_us, *source[1:])))
+            if type(operation) is Record:
+                self._add_samples(operation, event.version, height)
+        return updates
+
+    def _add_samples(self, record: Record, version: int, height: int) -> None:
+        twin_id, first = record.twin_id, 0
+        for batch in record.batches:
+            series, samples = batch.series, zip(batch.times_us, batch.values, strict=True)
+            self.samples += [
+                (twin_id, series, time_us, version, position, *sample_columns(value), height)
+                for position, (time_us, value) in enumerate(samples, first)
+            ]
+            first += len(batch.times_us)
+
+
+def _refusal_columns(refusal: Refusal | None) -> Values:
+    if refusal is None:
+        return None, None, None
+    detail = stored_detail(refusal.detail) or None
+    return stored_detail(refusal.code), refusal.failed_operation, detail

@@ -1,0 +1,106 @@
+"""Recomputes the state root and the twins' roots from records, in bounded memory.
+
+A tree's hash needs its leaves in the order of their paths, which are hashes. A temporary SQLite
+file sorts them. It holds only hashes and ids, and vanishes with the process.
+"""
+
+import sqlite3
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
+from itertools import groupby
+from operator import itemgetter
+
+from twinledger.ledger.errors import Code
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.trees.state_tree_page import EMPTY, hash_value, leaf_hash, node_hash, path_of
+from twinledger.mirror.database.failures import typed_errors
+from twinledger.twins import tree
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.state_keys import TWINS
+from twinledger.twins.state_kinds import leaf_position, twin_leaf
+
+_PATH_BITS = 256
+
+
+@contextmanager
+def scratch_database() -> Iterator[sqlite3.Connection]:
+    """Yields an empty database in the folder for temporary files."""
+    with closing(sqlite3.connect("")) as scratch:
+        scratch.execute("PRAGMA journal_mode = OFF")
+        scratch.execute("PRAGMA temp_store = FILE")
+        yield scratch
+
+
+class Roots:
+    """The trees over the records that were added."""
+
+    def __init__(self, scratch: sqlite3.Connection) -> None:
+        self._scratch = scratch
+        # A twin's own record adds a row with an empty path: the root that it claims.
+        scratch.execute("CREATE TABLE leaves (twin_id TEXT, path BLOB, hash BLOB)")
+
+    def add(self, records: Iterable[tuple[bytes, bytes]]) -> None:
+        """Adds records, or raises DATA_DAMAGED for one that no state can have."""
+        leaves = []
+        for key, raw in records:
+            if position := leaf_position(key, Code.DATA_DAMAGED):
+                path, leaf = tree.path_of(position.key), twin_leaf(position.key, raw)
+                value_hash = tree.hash_record(leaf.salt, leaf.record)
+                leaves.append((str(position.twin_id), path, leaf_hash(path, value_hash)))
+                continue
+            path = path_of(key)
+            leaves.append(("", path, leaf_hash(path, hash_value(raw))))
+            if key.startswith(TWINS):
+                twin_id = TwinId(key.removeprefix(TWINS).decode())
+                leaves.append((twin_id, b"", TwinRecord.decode(twin_id, raw).property_root))
+        with typed_errors("the folder for temporary files"):
+            self._scratch.executemany("INSERT INTO leaves VALUES (?, ?, ?)", leaves)
+
+    def mismatches(self, state_root: bytes) -> Iterator[str]:
+        """Yields each twin whose leaves have another root than it claims; "" for the state."""
+        with typed_errors("the folder for temporary files"):
+            self._scratch.execute("INSERT INTO leaves VALUES ('', x'', ?)", (state_root,))
+            rows = self._scratch.execute("SELECT * FROM leaves ORDER BY twin_id, path")
+            for twin_id, group in groupby(rows, itemgetter(0)):
+                leaves = (row[1:] for row in group)
+                path, claimed = next(leaves)
+                if path or tree_root(leaves) != claimed:
+                    yield twin_id
+
+
+def tree_root(leaves: Iterable[tuple[bytes, bytes]]) -> bytes:
+    """Returns the root over leaves, each a path and its hash, in ascending order of paths.
+
+    The stack holds the finished subtrees left of the newest leaf, each with a path in it and the
+    depth of its top node. A single leaf has no depth: it hashes alike wherever it hangs.
+    """
+    stack: list[tuple[int, int | None, bytes]] = []
+
+    def join_top_two() -> None:
+        right, left = stack.pop(), stack.pop()
+        depth = _shared_bits(left[0], right[0])
+        stack.append((right[0], depth, node_hash(_at(left, depth + 1), _at(right, depth + 1))))
+
+    for raw_path, digest in leaves:
+        path = int.from_bytes(raw_path, "big")
+        while len(stack) > 1 and _shared_bits(stack[-2][0], stack[-1][0]) > _shared_bits(
+            stack[-1][0], path
+        ):
+            join_top_two()
+        stack.append((path, None, digest))
+    while len(stack) > 1:
+        join_top_two()
+    return _at(stack[0], 0) if stack else EMPTY
+
+
+def _shared_bits(first: int, second: int) -> int:
+    return _PATH_BITS - (first ^ second).bit_length()
+
+
+def _at(subtree: tuple[int, int | None, bytes], depth: int) -> bytes:
+    """Returns the hash of a subtree as seen from a lesser depth, with nothing else beside it."""
+    path, own_depth, digest = subtree
+    for level in range((own_depth or 0) - 1, depth - 1, -1):
+        turns_right = path >> (_PATH_BITS - 1 - level) & 1
+        digest = node_hash(EMPTY, digest) if turns_right else node_hash(digest, EMPTY)
+    return digest

@@ -1,0 +1,202 @@
+"""Derives the rows of the state tables from records. It is pure.
+
+A kind of record that is to be readable in SQL gets a table in `schema` and an entry in
+`PROJECTIONS`. All others are only kept in `records`.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from sqlalchemy import Table
+
+from twinledger.consortium.governance.plan import change_value
+from twinledger.consortium.governance.proposals import PROPOSALS, Proposal
+from twinledger.consortium.identities import IDENTITIES, IdentityRecord
+from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
+from twinledger.consortium.storing import DEAD_MEMBERS
+from twinledger.ledger.json_form import record_to_json, to_json
+from twinledger.ledger.names import IdentityName, TwinId
+from twinledger.ledger.state import decode_leaf, split_leaf
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.schema import Values
+from twinledger.mirror.database.values import columns, json_text, origin_columns, storable
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.models.records import MODELS, ModelRecord
+from twinledger.twins.policy import POLICIES, Policy
+from twinledger.twins.records import (
+    PROPERTY_FORM,
+    SERIES_FORM,
+    Origin,
+    TwinRecord,
+    relationship_origin,
+)
+from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
+from twinledger.twins.totals import TOTALS, PeriodRecord, TotalsKey
+
+_PERIODS: Final = {len("2026-12"): "month", len("2026-12-24"): "day", len("2026-12-24T18"): "hour"}
+
+
+@dataclass(frozen=True, slots=True)
+class Projection:
+    """The rows that one kind of record has in one table.
+
+    Attributes:
+        table: The table.
+        key: Returns the leading columns of a record's rows, given its key without the prefix.
+        rows: Returns the remaining columns of each row, given those and the record's value.
+    """
+
+    table: Table
+    key: Callable[[str], Values]
+    rows: Callable[[Values, bytes], list[Values]]
+
+
+def projections_of(key: bytes) -> list[tuple[Projection, Values]]:
+    """Returns the projections of a record, each with the leading columns of its rows."""
+    length = key.find(b"/") + 1 or len(key)
+    name = key[length:].decode()
+    return [(each, each.key(name)) for each in PROJECTIONS.get(key[:length], ())]
+
+
+def rows_of(key: bytes, raw: bytes) -> list[tuple[Table, Values]]:
+    """Returns the rows of a record with their tables, or raises DATA_DAMAGED."""
+    return [
+        (projection.table, leading + rest)
+        for projection, leading in projections_of(key)
+        for rest in projection.rows(leading, raw)
+    ]
+
+
+def _whole(name: str) -> Values:
+    return (name,)
+
+
+def _parts(count: int) -> Callable[[str], Values]:
+    return lambda name: tuple(name.split("/", count - 1))
+
+
+def _twin(key: Values, raw: bytes) -> list[Values]:
+    twin = TwinRecord.decode(TwinId(key[0]), raw)
+    return [(twin.model, twin.owner, twin.version, twin.retired, twin.successor_id)]
+
+
+def _property(_key: Values, raw: bytes) -> list[Values]:
+    origin, _, value = split_leaf(PROPERTY_FORM, raw)
+    return [columns(value) + origin_columns(Origin.read(origin))]
+
+
+def _relationship(_key: Values, raw: bytes) -> list[Values]:
+    return [origin_columns(relationship_origin(raw))]
+
+
+def _series(_key: Values, raw: bytes) -> list[Values]:
+    *span, origin, _, value = split_leaf(SERIES_FORM, raw)
+    return [(*span, *columns(value), *origin_columns(Origin.read(origin)))]
+
+
+def _totals_key(name: str) -> Values:
+    twin_id, series, period = TotalsKey.parse(name)
+    return twin_id, series, _PERIODS[len(period.name)], period.from_us
+
+
+def _totals(_key: Values, raw: bytes) -> list[Values]:
+    totals = PeriodRecord.decode(raw)
+    numbers = [
+        None if each is None else each + 0.0 for each in (totals.min, totals.max, totals.sum)
+    ]
+    return [(totals.samples, totals.numbers, *numbers)]
+
+
+def _rules(_key: Values, raw: bytes) -> list[Values]:
+    return [
+        (
+            rule.subject.text,
+            rule.path,
+            to_json(rule.effect),
+            Permission.READ in rule.permissions,
+            " ".join(to_json(rule.permissions)),
+            rule.expires_at_us,
+        )
+        for rule in Policy.decode(raw).rules
+    ]
+
+
+def _model(_key: Values, raw: bytes) -> list[Values]:
+    record = ModelRecord.decode(raw)
+    model = record.model
+    names = {each.language: each.text for each in model.labels.display_name}
+    name = storable(names.get("en") or next(iter(names.values()), ""))
+    definition = json_text(to_json(model))
+    return [(name, " ".join(model.extends), definition, *origin_columns(record.origin))]
+
+
+def _members(_key: Values, raw: bytes) -> list[Values]:
+    return [
+        (member.name, " ".join(map(member.identity, member.admins)), json_text(to_json(member)))
+        for member in Consortium.decode(raw).members
+    ]
+
+
+def _nodes(_key: Values, raw: bytes) -> list[Values]:
+    consortium = Consortium.decode(raw)
+    return [
+        (
+            *(node.node_id, member, node.peer_address, node.client_address),
+            *(node.voter, node.disqualified, leaving),
+        )
+        for leaving, nodes in ((False, consortium.nodes), (True, consortium.leaving))
+        for member, node in nodes
+    ]
+
+
+def _identity(key: Values, raw: bytes) -> list[Values]:
+    record = IdentityRecord.decode(IdentityName(key[0]), raw)
+    validity = (record.valid_from_us or None, record.valid_until_us or None)
+    return [
+        (record.member, to_json(record.role), record.revoked, record.public_key.hex(), *validity)
+    ]
+
+
+def _number(name: str) -> Values:
+    return (int(name),)
+
+
+def _proposal(key: Values, raw: bytes) -> list[Values]:
+    proposal = Proposal.decode(key[0], raw)
+    change = to_json(change_value(proposal.change))
+    return [
+        (
+            *(proposal.status.value, change["kind"], proposal.proposer, proposal.height),
+            *(proposal.expires_at_us, proposal.decided_height or None),
+            json_text(record_to_json(proposal, change=change, plan=proposal.plan)),
+        )
+    ]
+
+
+def _votes(key: Values, raw: bytes) -> list[Values]:
+    return list(Proposal.decode(key[0], raw).votes.items())
+
+
+PROJECTIONS: Final = {
+    TWINS: (Projection(schema.twins, _whole, _twin),),
+    PROPERTIES: (Projection(schema.properties, _parts(3), _property),),
+    RELATIONSHIPS: (Projection(schema.relationships, _parts(3), _relationship),),
+    TELEMETRY: (Projection(schema.series, _parts(2), _series),),
+    TOTALS: (Projection(schema.totals, _totals_key, _totals),),
+    POLICIES: (Projection(schema.rules, _whole, _rules),),
+    MODELS: (Projection(schema.models, _whole, _model),),
+    CONSORTIUM_KEY: (
+        Projection(schema.members, lambda _: (), _members),
+        Projection(schema.nodes, lambda _: (), _nodes),
+    ),
+    DEAD_MEMBERS: (
+        Projection(schema.removed_members, _whole, lambda _, raw: [(decode_leaf(raw),)]),
+    ),
+    IDENTITIES: (Projection(schema.identities, _whole, _identity),),
+    PROPOSALS: (
+        Projection(schema.proposals, _number, _proposal),
+        Projection(schema.votes, _number, _votes),
+    ),
+}
+"""The projections by the prefix of a kind of records."""

@@ -1,0 +1,70 @@
+"""Views for people and their tools: the tables with real timestamps and without raw bytes.
+
+A time outside the years 1 to 9999 is NULL in a view. The tables keep it exactly.
+"""
+
+import re
+from typing import Final
+
+from twinledger.twins.totals import CALENDAR_END_US
+
+_YEAR_1_S: Final = -62_135_596_800
+_EFFECTIVE: Final = "coalesce(observed_at_us, block_time_us)"
+_SOURCE: Final = "authors, TIME(block_time_us) AS block_time, height, transaction_id"
+
+VIEWS: Final = {
+    "v_properties": f"""twin_id, model, owner, section, path, type, number, text, json,
+        TIME({_EFFECTIVE}) AS time, {_SOURCE} FROM properties JOIN twins USING (twin_id)""",
+    "v_relationships": f"""source_id, name, target_id, TIME({_EFFECTIVE}) AS time, {_SOURCE}
+        FROM relationships""",
+    "v_series": """twin_id, model, owner, name, count, TIME(earliest_us) AS earliest,
+        TIME(latest_us) AS latest, type, number, text, json, authors
+        FROM series JOIN twins USING (twin_id)""",
+    "v_totals": """twin_id, series, period, TIME(from_us) AS time, from_us AS time_us, count, min,
+        max, sum, sum / nullif(numbers, 0) AS mean FROM totals""",
+    "v_samples": """twin_id, series, TIME(time_us) AS time, time_us, number, text, json,
+        (SELECT authors FROM updates u WHERE u.twin_id = s.twin_id AND u.version = s.version)
+        AS authors, version, height FROM samples s""",
+    "v_changes": f"""twin_id, key, version, TIME(time_us) AS time, time_us, removed, type, number,
+        text, json, {_SOURCE} FROM changes""",
+    "v_updates": f"""twin_id, version, kind, TIME({_EFFECTIVE}) AS time, u.authors,
+        TIME(block_time_us) AS block_time, height, transaction_id
+        FROM updates u JOIN transactions USING (height, transaction_index)""",
+    "v_transactions": """height, transaction_index, TIME(time_us) AS time, time_us, transaction_id,
+        authors, outcome, code, detail FROM transactions JOIN blocks USING (height)""",
+    "v_blocks": """height, TIME(time_us) AS time, time_us, hash, transactions, rejected, updates,
+        samples, certified_by FROM blocks""",
+    "v_identities": """identity, member, role,
+        revoked OR member IN (SELECT name FROM removed_members) AS revoked,
+        TIME(valid_from_us) AS valid_from, TIME(valid_until_us) AS valid_until FROM identities""",
+    "v_proposals": """number, kind, status, proposer, TIME(time_us) AS time,
+        TIME(expires_at_us) AS expires_at,
+        (SELECT count(*) FROM votes WHERE proposal = number AND approves) AS approvals,
+        (SELECT count(*) FROM votes WHERE proposal = number AND NOT approves) AS rejections
+        FROM proposals JOIN blocks USING (height)""",
+}
+"""Each view's query after SELECT. TIME(x) stands for the timestamp of microseconds."""
+
+
+def view_definitions(*, sqlite: bool) -> list[str]:
+    """Returns the statements that create the views."""
+    time = re.compile(r"TIME\((\w+|coalesce\(.*?\))\)")
+    return [
+        f"CREATE VIEW {name} AS SELECT "
+        + time.sub(lambda match: _timestamp(match[1], sqlite=sqlite), query)
+        for name, query in VIEWS.items()
+    ]
+
+
+def _timestamp(us: str, *, sqlite: bool) -> str:
+    if sqlite:  # it has no type for times, and its tools read ISO 8601
+        since_year_1 = f"({us} + {-_YEAR_1_S}000000)"  # so that division rounds down
+        seconds = f"{since_year_1} / 1000000 - {-_YEAR_1_S}"
+        timestamp = (
+            f"strftime('%Y-%m-%dT%H:%M:%S', {seconds}, 'unixepoch')"
+            f" || printf('.%06dZ', {since_year_1} % 1000000)"
+        )
+    else:  # in two parts, because a double cannot hold every microsecond
+        timestamp = f"to_timestamp({us} / 1000000) + mod({us}, 1000000) * interval '1 microsecond'"
+    in_calendar = f"{us} >= {_YEAR_1_S}000000 AND {us} < {CALENDAR_END_US}"
+    return f"CASE WHEN {in_calendar} THEN {timestamp} END"

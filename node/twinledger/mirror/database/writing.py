@@ -1,0 +1,342 @@
+"""The one writer of a mirror's database.
+
+Each call is one SQL transaction that begins by reading the position, so the writer remembers
+nothing that a failure could make untrue. Only `replace_state` needs many; `mirror.height` is NULL
+from its first to its last.
+"""
+
+import os
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from typing import Any, Final
+
+from sqlalchemy import Connection, delete, func, insert, select, update
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.database import bulk, schema, state_tables
+from twinledger.mirror.database.blocks import CertifiedBlock
+from twinledger.mirror.database.changes import ChangeRows, Writes
+from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
+from twinledger.mirror.database.failures import typed_errors
+from twinledger.mirror.database.history_rows import HistoryRows
+from twinledger.mirror.database.position import Position, identify, read_header, read_position
+from twinledger.mirror.database.roots import Roots, scratch_database
+from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
+from twinledger.mirror.database.views import view_definitions
+
+CHUNK_BYTES: Final = 4 << 20
+"""How much of a state is copied in one SQL transaction."""
+_CACHE_KIB: Final = 64 << 10
+_EMPTY: Final = {
+    "height": None,
+    "history_from": 0,
+    "changes_complete": True,
+    "transaction_count": 0,
+    "update_count": 0,
+    "sample_count": 0,
+    "checkpoint": None,
+    "proof": None,
+}
+
+
+class Writer:
+    """Writes certified blocks and states. It blocks, and is for one thread at a time.
+
+    Every method may raise a LedgerError whose code begins with DATABASE. Nothing is half written
+    then, and the next call connects again. If the file or all tables are gone, it makes them anew.
+    """
+
+    def __init__(self, database: Database, chain_id: bytes) -> None:
+        """Takes the database's lock, and creates the tables if it is empty."""
+        self._database = database
+        self._chain_id = chain_id
+        self._resources = ExitStack()
+        self._connection: Connection | None = None
+        self._inode: int | None = None
+        self._wal_bytes_max = 2 * WAL_BYTES_MAX
+        self.position()
+
+    def close(self) -> None:
+        """Releases the lock."""
+        self._connection = None
+        self._resources.close()
+
+    def position(self) -> Position:
+        """Returns how far the database has come."""
+        try:
+            with self._transaction() as connection:
+                return read_position(connection)
+        except LedgerError as error:
+            if error.code is not Code.DATABASE_DAMAGED:
+                raise
+        with self._transaction() as connection:  # a new connection notices an emptied database
+            return read_position(connection)
+
+    def header(self, height: int) -> BlockHeader | None:
+        """Returns a block's header, or None if the database does not have it."""
+        with self._transaction() as connection:
+            return read_header(connection, height)
+
+    def append(
+        self,
+        blocks: Sequence[CertifiedBlock],
+        checkpoint: bytes | None = None,
+        proof: bytes | None = None,
+    ) -> Position:
+        """Stores the next blocks, and with them a checkpoint and a proof unless those are None.
+
+        From the first block without `writes` on, only history is stored, until `replace_state`.
+
+        Raises:
+            LedgerError: BLOCK_OUT_OF_ORDER for a gap, a duplicate or a wrong parent.
+        """
+        with self._transaction() as connection:
+            position = read_position(connection)
+            _check_order(position, self._chain_id, blocks)
+            if blocks:
+                _store(connection, position, blocks)
+            evidence = {"checkpoint": checkpoint, "proof": proof}
+            if given := {name: raw for name, raw in evidence.items() if raw is not None}:
+                _set(connection, **given)
+            return read_position(connection)
+
+    def replace_state(self, height: int, records: Iterable[tuple[bytes, bytes]]) -> Position:
+        """Replaces the state by that after the newest block, which must have this height.
+
+        The records come in ascending order of keys.
+
+        Raises:
+            LedgerError: BLOCK_OUT_OF_ORDER; STATE_MISMATCH unless the records have that block's
+                state root; or an error of `records`. After the last two there is no valid state.
+        """
+        with self._transaction() as connection:
+            newest = read_position(connection).newest
+            if newest is None or newest.height != height:
+                detail = f"the state is of block {height}, which is not the newest"
+                raise LedgerError(Code.BLOCK_OUT_OF_ORDER, detail)
+            _set(connection, height=None)
+            state_tables.empty_state(connection)
+        with scratch_database() as scratch:
+            roots = Roots(scratch)
+            for chunk in _chunks(records):
+                with self._continuing(newest) as connection, _refusing_bad_records():
+                    roots.add(chunk)
+                    state_tables.add_records(connection, chunk)
+            for twin_id in roots.mismatches(newest.state_root):
+                tree = f"the twin {excerpt(twin_id)}" if twin_id else "the state"
+                raise LedgerError(Code.STATE_MISMATCH, f"{tree} has another root at {height}")
+        with self._continuing(newest) as connection:
+            state_tables.update_statistics(connection)
+            _complete(connection)
+            _set(connection, height=height)
+            return read_position(connection)
+
+    def cut(self, height: int) -> Position:
+        """Removes the blocks above a height. If there were any, the state must be replaced."""
+        with self._transaction() as connection:
+            if read_position(connection).next_height > height + 1:
+                _cut(connection, height)
+            return read_position(connection)
+
+    def forget_state(self) -> Position:
+        """Marks the state as one that must be replaced. History stays."""
+        with self._transaction() as connection:
+            _set(connection, height=None)
+            return read_position(connection)
+
+    def clear(self) -> Position:
+        """Empties all tables, history too."""
+        with self._transaction() as connection:
+            state_tables.empty_state(connection)
+            for table in schema.HISTORY_TABLES:
+                connection.execute(delete(table))
+            _set(connection, **_EMPTY)
+            return read_position(connection)
+
+    @contextmanager
+    def _continuing(self, newest: BlockHeader) -> Iterator[Connection]:
+        """Yields a later transaction of a copy, unless the database was lost meanwhile."""
+        with self._transaction() as connection:
+            if read_position(connection).newest != newest:
+                raise LedgerError(Code.BLOCK_OUT_OF_ORDER, "the database changed during a copy")
+            yield connection
+
+    @contextmanager
+    def _transaction(self) -> Iterator[Connection]:
+        try:
+            with typed_errors(self._database.name):
+                connection = self._connected()
+                with self._begin(connection):
+                    yield connection
+                self._shorten_wal(connection)
+        except LedgerError as error:
+            if error.code.startswith("DATABASE_"):
+                self.close()
+            raise
+
+    @contextmanager
+    def _begin(self, connection: Connection) -> Iterator[None]:
+        with connection.begin():
+            if self._database.path is not None:
+                connection.exec_driver_sql("BEGIN IMMEDIATE")
+            yield
+
+    def _connected(self) -> Connection:
+        if self._connection is not None and self._inode == self._stat("").st_ino:
+            return self._connection
+        self.close()
+        connection = self._resources.enter_context(self._database.writing())
+        self._inode = self._stat("").st_ino
+        chain_id = identify(connection, self._database.name)
+        if chain_id not in (None, self._chain_id.hex()):
+            detail = f"{self._database.name} has the chain id {excerpt(str(chain_id))}"
+            raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, detail)
+        if self._database.path is not None:
+            # FULL, because the node may prune what the mirror has confirmed.
+            settings = ("journal_mode = WAL", "synchronous = FULL", f"cache_size = -{_CACHE_KIB}")
+            for setting in (*settings, f"journal_size_limit = {WAL_BYTES_MAX}"):
+                connection.exec_driver_sql(f"PRAGMA {setting}").close()
+        connection.commit()
+        if chain_id is None:
+            with self._begin(connection):
+                self._create_tables(connection)
+        self._connection = connection
+        return connection
+
+    def _create_tables(self, connection: Connection) -> None:
+        schema.metadata.create_all(connection, checkfirst=False)
+        for definition in view_definitions(sqlite=self._database.path is not None):
+            connection.exec_driver_sql(definition)
+        identity = {"chain_id": self._chain_id.hex(), "schema_version": schema.VERSION}
+        connection.execute(insert(schema.mirror).values(**identity, **_EMPTY))
+
+    def _stat(self, suffix: str) -> os.stat_result:
+        """Returns the status of one of SQLite's files; all zeros if there is none."""
+        try:
+            if self._database.path is not None:
+                return os.stat(f"{self._database.path}{suffix}")  # noqa: PTH116
+        except (FileNotFoundError, NotADirectoryError, PermissionError):
+            pass
+        return os.stat_result((0,) * 10)
+
+    def _shorten_wal(self, connection: Connection) -> None:
+        """Waits for readers if their snapshots overlap so that SQLite's log never starts over."""
+        if self._stat("-wal").st_size > self._wal_bytes_max:
+            with connection.begin():
+                connection.exec_driver_sql("PRAGMA wal_checkpoint(TRUNCATE)").close()
+            # A snapshot that outlasts the wait, such as a check's, must not slow every batch.
+            self._wal_bytes_max = self._stat("-wal").st_size + 2 * WAL_BYTES_MAX
+
+
+class _StateAfter:
+    """The stored records with newer writes on top."""
+
+    def __init__(self, connection: Connection, writes: Writes) -> None:
+        self._stored = StoredState(connection)
+        self._writes = writes
+
+    def get(self, key: bytes) -> bytes | None:
+        return self._writes[key] if key in self._writes else self._stored.get(key)
+
+
+def _check_order(position: Position, chain_id: bytes, blocks: Sequence[CertifiedBlock]) -> None:
+    parent_hash = chain_id if position.newest is None else position.newest.hash()
+    for height, block in enumerate(blocks, position.next_height):
+        if block.header.height != height:
+            detail = f"block {block.header.height} came where {height} is due"
+            raise LedgerError(Code.BLOCK_OUT_OF_ORDER, detail)
+        if block.header.parent_hash != parent_hash:
+            raise LedgerError(Code.BLOCK_OUT_OF_ORDER, f"block {height} has another parent")
+        parent_hash = block.header.hash()
+
+
+def _store(connection: Connection, position: Position, blocks: Sequence[CertifiedBlock]) -> None:
+    writes: dict[bytes, bytes | None] = {}
+    for block in blocks:
+        writes.update(block.writes or {})
+    history_from, complete = position.history_from, position.changes_complete
+    past = StoredPast(connection, _StateAfter(connection, writes), 0 if complete else history_from)
+    history, changes = HistoryRows(), ChangeRows(past)
+    for block in blocks:
+        if (updates := history.add(block)) is None:
+            changes.skip_block()
+            history_from, complete = block.header.height + 1, False
+        else:
+            changes.add(updates, block.writes)
+    bulk.insert(connection, schema.blocks, history.blocks)
+    bulk.insert(connection, schema.transactions, history.transactions)
+    bulk.insert(connection, schema.updates, history.updates)
+    bulk.insert(connection, schema.samples, history.samples)
+    bulk.insert(connection, schema.changes, list(changes.rows.values()))
+    has_state = position.height is not None or position.newest is None
+    has_state = has_state and all(block.writes is not None for block in blocks)
+    counts = schema.mirror.c
+    _set(
+        connection,
+        height=blocks[-1].header.height if has_state else None,
+        history_from=history_from,
+        changes_complete=complete,
+        transaction_count=counts.transaction_count + len(history.transactions),
+        update_count=counts.update_count + len(history.updates),
+        sample_count=counts.sample_count + len(history.samples),
+    )
+    if has_state:
+        state_tables.apply_writes(connection, writes, changes.changed_twins)
+        if not complete:
+            _complete(connection)
+
+
+def _complete(connection: Connection) -> None:
+    """Derives from the state tables what no operation gave."""
+    state_tables.recount_twins(connection)
+    complete_changes(connection, read_position(connection))
+    _set(connection, changes_complete=True)
+
+
+def _cut(connection: Connection, height: int) -> None:
+    for table in schema.HISTORY_TABLES:
+        connection.execute(delete(table).where(table.c.height > height))
+    connection.execute(delete(schema.changes).where(schema.changes.c.copied_at_height > height))
+    state_tables.empty_state(connection)
+    blocks = schema.blocks.c
+    pruned = connection.scalar(select(func.max(blocks.height)).where(blocks.transactions.is_(None)))
+    counts = {
+        f"{name}_count": select(func.coalesce(func.sum(blocks[f"{name}s"]), 0)).scalar_subquery()
+        for name in ("transaction", "update", "sample")
+    }
+    history = {} if pruned is None else {"history_from": pruned + 1, "changes_complete": False}
+    _set(connection, **_EMPTY | counts | history)
+
+
+def _set(connection: Connection, **columns: Any) -> None:
+    connection.execute(update(schema.mirror).values(**columns))
+
+
+def _chunks(records: Iterable[tuple[bytes, bytes]]) -> Iterator[list[tuple[bytes, bytes]]]:
+    chunk, size, previous = [], 0, b""
+    for key, raw in records:
+        if key <= previous:
+            raise LedgerError(Code.STATE_MISMATCH, "its keys are not ascending")
+        previous = key
+        chunk.append((key, raw))
+        size += len(key) + len(raw)
+        if size >= CHUNK_BYTES:
+            yield chunk
+            chunk, size = [], 0
+    yield chunk
+
+
+@contextmanager
+def _refusing_bad_records() -> Iterator[None]:
+    """Raises STATE_MISMATCH for records that cannot be read: nothing has verified them yet."""
+    try:
+        yield
+    except LedgerError as error:
+        if error.code.startswith("DATABASE_"):
+            raise
+        raise LedgerError(Code.STATE_MISMATCH, error.detail) from None
+    except ValueError:
+        raise LedgerError(Code.STATE_MISMATCH, "a record has a malformed key") from None

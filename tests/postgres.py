@@ -1,0 +1,146 @@
+"""A real PostgreSQL server for tests, and a fixture that runs a test on both databases."""
+
+import os
+import pwd
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+PASSWORD = "correct-horse"
+_DEADLINE_S = 120
+
+
+def find_programs() -> Path | None:
+    """Returns the folder of the server's programs: the one on PATH, or Debian's newest."""
+    if on_path := shutil.which("initdb"):
+        return Path(on_path).resolve().parent
+    installed = Path("/usr/lib/postgresql").glob("*/bin/initdb")
+    return max(
+        (each.parent for each in installed), key=lambda p: float(p.parent.name), default=None
+    )
+
+
+class Postgres:
+    """A server on 127.0.0.1 with its own data, which demands a password."""
+
+    def __init__(self, programs: Path, *settings: str) -> None:
+        """Creates and starts it. By default it does not sync: a kill loses nothing even so."""
+        from twinledger.devnet.creation import free_ports
+
+        self._programs = programs
+        self._settings = settings or ("fsync=off", "shared_buffers=32MB")
+        # Not pytest's folder: the server refuses to run as root, and another user cannot enter it.
+        self._folder = Path(tempfile.mkdtemp(prefix="twinledger-postgres-"))
+        self._user: dict[str, Any] = {}
+        if os.geteuid() == 0:
+            nobody = pwd.getpwnam("nobody")
+            os.chown(self._folder, nobody.pw_uid, nobody.pw_gid)
+            self._user = {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
+        (self.port,) = free_ports(1)
+        self._numbers = count()
+        self._process: subprocess.Popen[bytes] | None = None
+        (self._folder / "password").write_text(PASSWORD)
+        (self._folder / "password").chmod(0o644)
+        options = ["--no-sync", "--auth=password", "--pwfile=password", "--username=mirror"]
+        initdb = self._spawn("initdb", *options, "--encoding=UTF8", "--locale=C", "data")
+        assert initdb.wait() == 0, (self._folder / "log").read_text()
+        self.start()
+
+    def _spawn(self, program: str, *arguments: str) -> subprocess.Popen[bytes]:
+        with (self._folder / "log").open("ab") as log:
+            command = [str(self._programs / program), *arguments]
+            return subprocess.Popen(command, cwd=self._folder, stdout=log, stderr=log, **self._user)
+
+    def url(self, name: str) -> str:
+        return f"postgresql://mirror:{PASSWORD}@127.0.0.1:{self.port}/{name}"
+
+    def execute(self, statement: str) -> None:
+        """Runs a statement of an administrator."""
+        import psycopg
+
+        with psycopg.connect(self.url("postgres"), autocommit=True) as connection:
+            connection.execute(statement)
+
+    def new_database(self, options: str = "") -> str:
+        """Creates an empty database and returns its address."""
+        name = f"mirror{next(self._numbers)}"
+        self.execute(f"CREATE DATABASE {name} {options}")
+        return self.url(name)
+
+    def start(self) -> None:
+        """Starts the server unless it runs, and waits until it answers."""
+        import psycopg
+
+        settings = (f"port={self.port}", "listen_addresses=127.0.0.1", "unix_socket_directories=")
+        arguments = [f"--{setting}" for setting in (*settings, *self._settings)]
+        deadline = time.monotonic() + _DEADLINE_S
+        while True:
+            # After a kill it refuses to start until the last of its old processes has ended.
+            if self._process is None or self._process.poll() is not None:
+                self._process = self._spawn("postgres", "-D", "data", *arguments)
+            try:
+                return self.execute("SELECT 1")
+            except psycopg.OperationalError:
+                assert time.monotonic() < deadline, (self._folder / "log").read_text()
+                time.sleep(0.05)
+
+    def kill(self) -> None:
+        """Kills all of its processes at once, as a crash would."""
+        if self._process is None:
+            return
+        self._process.send_signal(signal.SIGSTOP)  # so that it starts no more
+        listed = subprocess.run(
+            ["ps", "-A", "-o", "pid=", "-o", "ppid="], capture_output=True, text=True, check=True
+        )
+        for pid, parent in map(str.split, listed.stdout.splitlines()):
+            if int(parent) == self._process.pid:
+                with suppress(ProcessLookupError):
+                    os.kill(int(pid), signal.SIGKILL)
+        self._process.kill()
+        self._process.wait()
+        self._process = None
+
+    def close(self) -> None:
+        """Stops it and removes its data."""
+        if self._process is not None:
+            self._process.send_signal(signal.SIGQUIT)
+            self._process.wait()
+        shutil.rmtree(self._folder)
+
+
+@pytest.fixture(scope="session")
+def postgres() -> Iterator[Postgres]:
+    """The session's server. A test that kills it must start it again."""
+    programs = find_programs()
+    if programs is None:
+        pytest.skip("PostgreSQL is not installed: sudo apt-get install postgresql")
+    server = Postgres(programs)
+    yield server
+    server.close()
+
+
+def empty_database(request: pytest.FixtureRequest, kind: str) -> str:
+    """Returns the address of an empty database, for a fixture of any scope."""
+    if kind == "sqlite":
+        folder = request.getfixturevalue("tmp_path_factory").mktemp("mirror")
+        return f"sqlite:///{folder}/mirror.sqlite"
+    server: Postgres = request.getfixturevalue("postgres")
+    return server.new_database()
+
+
+DATABASES = ("sqlite", "postgresql")
+
+
+@pytest.fixture(params=DATABASES)
+def database_url(request: pytest.FixtureRequest) -> str:
+    """The address of an empty database, of each kind in turn."""
+    return empty_database(request, request.param)
