@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from itertools import groupby
 from operator import itemgetter
+from typing import Final
 
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
@@ -19,7 +20,8 @@ from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS
 from twinledger.twins.state_kinds import leaf_position, twin_leaf
 
-_PATH_BITS = 256
+SCRATCH_NAME: Final = "the folder for temporary files"
+_PATH_BITS: Final = 256
 
 
 @contextmanager
@@ -53,12 +55,12 @@ class Roots:
             if key.startswith(TWINS):
                 twin_id = TwinId(key.removeprefix(TWINS).decode())
                 leaves.append((twin_id, b"", TwinRecord.decode(twin_id, raw).property_root))
-        with typed_errors("the folder for temporary files"):
+        with typed_errors(SCRATCH_NAME):
             self._scratch.executemany("INSERT INTO leaves VALUES (?, ?, ?)", leaves)
 
     def mismatches(self, state_root: bytes) -> Iterator[str]:
         """Yields each twin whose leaves have another root than it claims; "" for the state."""
-        with typed_errors("the folder for temporary files"):
+        with typed_errors(SCRATCH_NAME):
             self._scratch.execute("INSERT INTO leaves VALUES ('', x'', ?)", (state_root,))
             rows = self._scratch.execute("SELECT * FROM leaves ORDER BY twin_id, path")
             for twin_id, group in groupby(rows, itemgetter(0)):

@@ -13,7 +13,7 @@ _PAGE: Final = (
     select(records.c.key, records.c.value)
     .where(records.c.key >= bindparam("start"), records.c.key < bindparam("stop"))
     .order_by(records.c.key)
-    .limit(_PAGE_RECORDS)
+    .limit(bindparam("count"))
 )
 
 
@@ -32,7 +32,8 @@ class StoredState:
         """Yields every key that begins with the prefix, with its value, ascending by bytes."""
         start, stop = prefix, prefix + b"\xff"  # keys are ASCII
         while True:
-            page = self._connection.execute(_PAGE, {"start": start, "stop": stop}).all()
+            bounds = {"start": start, "stop": stop, "count": _PAGE_RECORDS}
+            page = self._connection.execute(_PAGE, bounds).all()
             yield from [(row.key, row.value) for row in page]
             if len(page) < _PAGE_RECORDS:
                 return

@@ -1,0 +1,282 @@
+"""Checks a database against its own newest header, in one snapshot and in bounded memory.
+
+The header's hashes cover the records and, through its parents, every stored transaction. All other
+rows are derived again from those. Whether the members certified that header is for the caller to
+verify, with `Report.position`.
+
+No hash covers `certified_by`, the reasons in `transactions`, or those rows of `changes` that were
+copied from an earlier state and have since been followed by others.
+"""
+
+import json
+from collections import defaultdict
+from dataclasses import dataclass
+from itertools import chain, groupby
+from typing import Any, Final
+
+from sqlalchemy import Connection, Row, Table, select
+
+from twinledger.ledger.domains import ZERO_HASH
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.receipt import EventKind, Refusal
+from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.blocks import Body, CertifiedBlock
+from twinledger.mirror.database.changes import ChangeRows
+from twinledger.mirror.database.connecting import Database, is_sqlite
+from twinledger.mirror.database.findings import Finding, Findings, streamed
+from twinledger.mirror.database.history_rows import HistoryRows
+from twinledger.mirror.database.position import Position, read_position
+from twinledger.mirror.database.roots import Roots, scratch_database
+from twinledger.mirror.database.schema import Values
+from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.database.state_rows import rows_of
+from twinledger.mirror.database.state_tables import COUNTED_TWINS
+from twinledger.mirror.database.stored_changes import StoredPast, lacking_changes
+from twinledger.mirror.database.values import NO_VALUE, columns, sample_of, value_of
+from twinledger.twins.numbers import double_if_equal
+from twinledger.twins.totals import HOUR_US, PeriodRecord, TotalsKey, chain_samples, periods_at
+
+_PENDING_ROWS_MAX: Final = 20_000
+_PENDING_BYTES_MAX: Final = 16 << 20
+_VALUE: Final = slice(4, 8)
+"""The columns of the value in a row of `changes`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """The result of a check.
+
+    Attributes:
+        position: The database's position in the snapshot that was checked.
+        records: The number of records that were hashed.
+        transactions: The number of transactions that were hashed.
+        findings: The first findings of each table. Empty if all is as the header says.
+        finding_count: The number of all findings.
+    """
+
+    position: Position
+    records: int
+    transactions: int
+    findings: tuple[Finding, ...]
+    finding_count: int
+
+    @property
+    def height(self) -> int | None:
+        """The height of the state; None if it is being copied, so only history was checked."""
+        return self.position.height
+
+
+def check(database: Database) -> Report:
+    """Compares every table with the newest header. A mirror may be writing meanwhile.
+
+    Raises:
+        LedgerError: MIRROR_NOT_READY if there are no tables, or a code that begins with DATABASE.
+    """
+    with database.reading(None) as connection, scratch_database() as scratch:
+        position, findings = read_position(connection), Findings(scratch)
+        if is_sqlite(connection):  # questions go by the indexes, which nothing else here reads
+            for (fault,) in connection.exec_driver_sql("PRAGMA integrity_check(20)"):
+                if fault != "ok":
+                    findings.add("(file)", (fault,), "is SQLite's own finding")
+        records = 0
+        if position.height is not None and position.newest is not None:
+            records = _check_state(connection, position.newest, Roots(scratch), findings)
+        state_is_sound = position.height is not None and not findings.listed
+        transactions = _History(connection, position, findings).check()
+        if state_is_sound:  # or its faults would be blamed on history
+            _check_last_changes(connection, position, findings)
+            _check_digests(connection, position, findings)
+        return Report(
+            position, records, transactions, tuple(findings.listed), findings.counts.total()
+        )
+
+
+def _note_stored(connection: Connection, table: Table, findings: Findings) -> None:
+    for rows in streamed(connection, select(table)):
+        findings.note_rows(table, map(tuple, rows), stored=True)
+
+
+def _check_state(
+    connection: Connection, header: BlockHeader, roots: Roots, findings: Findings
+) -> int:
+    count = 0
+    for records in streamed(connection, select(schema.records)):
+        count += len(records)
+        expected: defaultdict[Table, list[Values]] = defaultdict(list)
+        for key, raw in records:
+            with findings.unless_unreadable(schema.records, (key,)):
+                roots.add([(key, raw)])
+                for table, row in rows_of(key, raw):
+                    expected[table].append(row)
+        for table, rows in expected.items():
+            findings.note_rows(table, rows, stored=False)
+    for twin_id in roots.mismatches(header.state_root):
+        if twin_id:
+            problem = "has another root than that of its properties, relationships and series"
+            findings.add(schema.records.name, (f"twin/{twin_id}",), problem)
+        else:
+            problem = f"they do not have the state root of block {header.height}"
+            findings.add(schema.records.name, (), problem)
+    for groups in streamed(connection, COUNTED_TWINS):
+        findings.note_rows(schema.twin_counts, map(tuple, groups), stored=False)
+    for table in schema.STATE_TABLES:
+        _note_stored(connection, table, findings)
+    findings.compare("the records")
+    return count
+
+
+class _History:
+    """Derives the history tables again from the stored headers and transactions."""
+
+    def __init__(self, connection: Connection, position: Position, findings: Findings) -> None:
+        self._connection = connection
+        self._position = position
+        self._findings = findings
+        self._past = StoredPast(connection, StoredState(connection), position.history_from)
+        self._rows, self._changes = HistoryRows(), ChangeRows(self._past)
+        self._counts = {"transaction_count": 0, "update_count": 0, "sample_count": 0}
+        self._history_from = 0
+        self._pending_bytes = 0
+
+    def check(self) -> int:
+        """Notes the differences, and returns the number of transactions."""
+        mirror = self._connection.execute(select(schema.mirror)).one()
+        parent_hash, height = mirror.chain_id, 0
+        query = select(schema.blocks).order_by(schema.blocks.c.height)
+        for row in chain.from_iterable(streamed(self._connection, query)):
+            with self._findings.unless_unreadable(schema.blocks, (row.height,)):
+                header = BlockHeader.decode(row.header)
+                if row.height != height:
+                    self._findings.add("blocks", (height,), "is missing")
+                elif header.parent_hash.hex() != parent_hash:
+                    self._findings.add("blocks", (height,), "does not follow the block before it")
+                parent_hash, height = header.hash().hex(), row.height + 1
+                self._derive(header, row)
+        self._note_expected()
+        for table in (schema.blocks, schema.transactions, schema.updates, schema.samples):
+            _note_stored(self._connection, table, self._findings)
+        self._note_stored_changes()
+        self._findings.compare("the stored blocks")
+        expected = {"history_from": self._history_from, **self._counts}
+        if mirror.height is not None:
+            expected |= {"height": height - 1, "changes_complete": True}
+        for name, value in expected.items():
+            if getattr(mirror, name) != value:
+                self._findings.add("mirror", (name,), f"should be {value}")
+        return self._counts["transaction_count"]
+
+    def _derive(self, header: BlockHeader, row: Row[Any]) -> None:
+        body = None if row.transactions is None else self._body(header)
+        updates = self._rows.add(CertifiedBlock(header, (row.certified_by,), body, None))
+        if updates is None:
+            self._changes.skip_block()
+            self._history_from = header.height + 1
+        else:
+            self._changes.add(updates, None)
+        rows = self._rows
+        pending = (rows.blocks, rows.transactions, rows.updates, rows.samples, self._changes.rows)
+        if sum(map(len, pending)) > _PENDING_ROWS_MAX or self._pending_bytes > _PENDING_BYTES_MAX:
+            self._note_expected()
+
+    def _body(self, header: BlockHeader) -> Body:
+        if header.transactions_root == EMPTY_ROOT:
+            return Body((), ())
+        table = schema.transactions
+        query = select(table).where(table.c.height == header.height)
+        rows = self._connection.execute(query.order_by(table.c.transaction_index)).all()
+        body = Body(
+            tuple([row.signed for row in rows]),
+            tuple([row.receipt for row in rows]),
+            tuple(
+                [
+                    Refusal(
+                        row.transaction_index, row.code, row.failed_operation, "", row.detail or ""
+                    )
+                    for row in rows
+                    if row.code is not None
+                ]
+            ),
+        )
+        self._pending_bytes += sum(map(len, body.transactions))
+        roots = (tree_hash(body.transactions), tree_hash(body.receipts))
+        if roots != (header.transactions_root, header.receipts_root):
+            problem = "they do not have the roots that the header of this block has"
+            self._findings.add(table.name, (header.height,), problem)
+        return body
+
+    def _note_expected(self) -> None:
+        rows, note = self._rows, self._findings.note_rows
+        note(schema.blocks, rows.blocks, stored=False)
+        note(schema.transactions, rows.transactions, stored=False)
+        note(schema.updates, rows.updates, stored=False)
+        note(schema.samples, rows.samples, stored=False)
+        changes = map(_with_value_apart, self._changes.rows.values())
+        self._findings.note_rows_with_values(schema.changes, changes, stored=False)
+        self._counts["transaction_count"] += len(rows.transactions)
+        self._counts["update_count"] += len(rows.updates)
+        self._counts["sample_count"] += len(rows.samples)
+        self._pending_bytes = 0
+        self._rows, self._changes = HistoryRows(), ChangeRows(self._past)
+
+    def _note_stored_changes(self) -> None:
+        table, findings = schema.changes, self._findings
+        for rows in streamed(self._connection, select(table)):
+            derived = []
+            for row in rows:
+                with findings.unless_unreadable(table, row[:3]):
+                    value = NO_VALUE if row.json is None else columns(value_of(row.json))
+                    if value != row[_VALUE]:
+                        findings.add(table.name, row[:3], "has columns that differ from its json")
+                    if row.copied_at_height is None or not self._may_be_copied(row):
+                        without_value, text = _with_value_apart(tuple(row))
+                        derived.append((without_value, text or "no value"))
+            findings.note_rows_with_values(table, derived, stored=True)
+
+    def _may_be_copied(self, change: Row[Any]) -> bool:
+        """Returns whether a row is of a pruned block, or of a value that a migration converted."""
+        if change.height < self._history_from:
+            return True
+        updates = schema.updates.c
+        of_version = (updates.twin_id == change.twin_id) & (updates.version == change.version)
+        kind = self._connection.scalar(select(updates.kind).where(of_version))
+        return bool(kind == EventKind.TWIN_MIGRATED)
+
+
+def _with_value_apart(change: Values) -> tuple[Values, str | None]:
+    """Returns a row of `changes` without its value, and the value with doubles for ints.
+
+    Whether the writer could know that 5 was stored as 5.0 depends on what was pruned at the time.
+    """
+    text = change[_VALUE][-1]
+    if text is not None and change[_VALUE][0] in ("int", "list", "map"):
+        text = repr(json.loads(text, parse_int=lambda digits: double_if_equal(int(digits))))
+    return change[: _VALUE.start] + change[_VALUE.stop :], text
+
+
+def _check_last_changes(connection: Connection, position: Position, findings: Findings) -> None:
+    for query in lacking_changes(position):
+        for row in chain.from_iterable(streamed(connection, query)):
+            findings.add(schema.changes.name, row[:2], "its last row differs from the state")
+
+
+def _check_digests(connection: Connection, position: Position, findings: Findings) -> None:
+    """Compares the samples of each hour with its totals, unless some of them may be pruned."""
+    samples, state = schema.samples.c, StoredState(connection)
+    hour = (samples.twin_id, samples.series, samples.time_us // HOUR_US)
+    query = select(*hour, samples.time_us, samples.number, samples.json)
+    ordered = query.order_by(*hour, samples.version, samples.position)
+    rows = chain.from_iterable(streamed(connection, ordered))
+    for (twin_id, series, number), of_hour in groupby(rows, lambda row: row[:3]):
+        key = (twin_id, series, number * HOUR_US)
+        with findings.unless_unreadable(schema.samples, key):
+            count, digest = 0, ZERO_HASH
+            for row in of_hour:
+                count += 1
+                digest = chain_samples(digest, [row.time_us], [sample_of(row.number, row.json)])
+            raw = state.get(TotalsKey(twin_id, series, periods_at(key[2])[-1]).encode())
+            totals = None if raw is None else PeriodRecord.decode(raw)
+            if totals is not None and count < totals.samples and position.history_from:
+                continue
+            if totals is None or digest != totals.digest:
+                findings.add(schema.samples.name, key, "this hour differs from its totals' digest")

@@ -1,0 +1,178 @@
+"""A check finds a change in any table, and names the table and the key."""
+
+import sqlite3
+from contextlib import closing
+
+import psycopg
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from tests.unit.execution.chain import MemoryState
+from tests.unit.mirror.database.story import METERS, opened, pruned, story, without_writes
+from twinledger.ledger.trees import state_tree
+from twinledger.ledger.trees.state_tree_page import make_leaf
+from twinledger.mirror.database import checking, findings, schema
+from twinledger.mirror.database.checking import check
+from twinledger.mirror.database.roots import tree_root
+
+PUMP = "twin_id = 'pump'"
+TAMPERED = {
+    # The table, a statement, and the key of a finding in that table.
+    "mirror": ("UPDATE mirror SET update_count = 1", "update_count"),
+    "twins": (f"UPDATE twins SET owner = 'maker' WHERE {PUMP}", "pump"),
+    "properties": ("UPDATE properties SET number = 16 WHERE number = 15", "pump reported starts"),
+    "relationships": ("UPDATE relationships SET target_id = 'sea'", "pump feeds sea"),
+    "series": ("DELETE FROM series WHERE name = 'mode'", "pump mode"),
+    "totals": ("UPDATE totals SET sum = 1", "pump mode day 1795305600000000"),
+    "rules": ("UPDATE rules SET reads = FALSE", "pump member:maker  grant"),
+    "models": ("UPDATE models SET name = 'Vat'", "dtmi:utility:Tank;1"),
+    "members": ("UPDATE members SET admins = 'maker/thief'", "maker"),
+    "removed_members": ("INSERT INTO removed_members VALUES ('maker', 1)", "maker"),
+    "nodes": ("UPDATE nodes SET voter = FALSE", "utility-1"),
+    "identities": ("UPDATE identities SET role = 'admin'", "utility/gateway"),
+    "proposals": ("UPDATE proposals SET status = 'passed'", "1"),
+    "votes": ("INSERT INTO votes VALUES (1, 'maker', TRUE)", "1 maker"),
+    "twin_counts": ("UPDATE twin_counts SET count = 2 WHERE retired", " utility True"),
+    "blocks": ("UPDATE blocks SET time_us = 0 WHERE height = 4", "4"),
+    "transactions": ("UPDATE transactions SET authors = 'maker/admin' WHERE height = 7", "7 0"),
+    "updates": (f"UPDATE updates SET kind = 'RELATED' WHERE {PUMP} AND version = 1", "pump 1"),
+    "changes": (
+        f"UPDATE changes SET json = '7', number = 7 WHERE {PUMP} AND json = '6'",
+        "pump reported/starts 7",
+    ),
+    "samples": (
+        "UPDATE samples SET number = 1.25 WHERE number = 1.5",
+        "pump flow 1795305599999998 5 0",
+    ),
+    "records": ("DELETE FROM records WHERE key = :relationship", "twin/pump"),
+}
+DEEPER = [
+    ("records", "DELETE FROM records WHERE key = :identity", ""),
+    (
+        "records",
+        "UPDATE records SET value = :identity WHERE key = :identity",
+        "identity/utility/gateway",
+    ),
+    ("blocks", "DELETE FROM blocks WHERE height = 4", "4"),
+    ("blocks", "UPDATE blocks SET header = :identity WHERE height = 4", "4"),
+    ("blocks", "UPDATE blocks SET header = :header WHERE height = 4", "5"),
+    ("transactions", "UPDATE transactions SET signed = :identity WHERE code = 'MALFORMED'", "3"),
+    ("transactions", "DELETE FROM transactions WHERE height = 7", "7"),
+    ("changes", "UPDATE changes SET number = 7 WHERE json = '6'", "pump reported/starts 7"),
+    (
+        "changes",
+        "UPDATE changes SET copied_at_height = 7 WHERE json = '6'",
+        "pump reported/starts 7",
+    ),
+    ("changes", "DELETE FROM changes WHERE copied_at_height = 5", "tank reported/volume"),
+]
+BYTES = {"relationship": b"relationship/pump/feeds/tank", "identity": b"identity/utility/gateway"}
+
+
+def tamper(url, statement):
+    """Runs a statement beside the mirror, as somebody with the password could."""
+    header = story().blocks[4].header.encode()
+    values = BYTES | {"header": header[:-1] + bytes([header[-1] ^ 1])}
+    if url.startswith("sqlite"):
+        with closing(sqlite3.connect(url.removeprefix("sqlite:///"))) as connection, connection:
+            assert connection.execute(statement, values).rowcount
+        return
+    for name in values:
+        statement = statement.replace(f":{name}", f"%({name})s")
+    with psycopg.connect(url) as server:
+        assert server.execute(statement, values).rowcount
+
+
+def keys(report, table):
+    return [finding.key for finding in report.findings if finding.table == table]
+
+
+def test_a_sound_database_has_no_findings(filled, monkeypatch):
+    report = check(filled)
+    assert (report.height, report.findings, report.finding_count) == (story().height, (), 0)
+    assert report.records == len(story().states[-1])
+    assert report.transactions == sum(
+        len(block.body.transactions) for block in story().blocks if block.body
+    )
+    monkeypatch.setattr(checking, "_PENDING_ROWS_MAX", 0)
+    assert check(filled) == report
+
+
+def test_a_change_in_any_table_is_found_with_its_key(shared, filled):
+    assert set(TAMPERED) == set(schema.metadata.tables)
+    for statement, _ in TAMPERED.values():
+        tamper(shared[0], statement)
+    report = check(filled)
+    for table, (_, key) in TAMPERED.items():
+        assert key in keys(report, table), table
+    in_state = {finding.table for finding in report.findings if finding.in_state}
+    assert in_state == {"records", *(table.name for table in schema.STATE_TABLES)}
+    assert "series pump mode: is missing, though the records have it" in map(str, report.findings)
+
+
+@pytest.mark.parametrize(("table", "statement", "key"), DEEPER)
+def test_changes_of_hashed_bytes_and_of_past_values_are_found(tmp_path, table, statement, key):
+    url = f"sqlite:///{tmp_path}/mirror"
+    with opened(url) as (database, writer):
+        writer.append(story().blocks)
+        tamper(url, statement)
+        assert key in keys(check(database), table)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("table", "statement", "key"), [*DEEPER, *((name, *case) for name, case in TAMPERED.items())]
+)
+def test_each_change_is_found_alone_in_both_databases(shared, filled, table, statement, key):
+    tamper(shared[0], statement)
+    assert key in keys(check(filled), table)
+
+
+def test_samples_are_compared_with_the_totals_of_every_hour_that_is_complete(shared, writer):
+    url, database, _ = shared
+    writer.append([*pruned(*story().blocks[:3]), *without_writes(*story().blocks[3:])])
+    assert check(database).height is None
+    writer.replace_state(story().height, story().states[-1])
+    assert not check(database).findings  # two of the three samples of flow were pruned
+    tamper(url, """UPDATE samples SET json = '"hand"' WHERE series = 'mode'""")
+    problems = {finding.key: finding.problem for finding in check(database).findings}
+    assert "digest" in problems["pump mode 1795305600000000"]
+
+
+def test_a_check_sees_one_snapshot_while_the_mirror_writes(database, writer, monkeypatch):
+    writer.append(story().blocks[:2])
+    compare = findings.Findings.compare
+
+    def write_meanwhile(self, source):
+        writer.append(story().blocks[writer.position().next_height :])
+        compare(self, source)
+
+    monkeypatch.setattr(findings.Findings, "compare", write_meanwhile)
+    report = check(database)
+    assert (report.height, report.findings, writer.position().height) == (1, (), story().height)
+
+
+def test_the_findings_of_a_table_are_bounded_and_all_are_counted(shared, filled):
+    tamper(shared[0], "UPDATE twins SET version = 99")
+    report = check(filled)
+    assert (len(report.findings), report.finding_count) == (20, METERS + 2)
+
+
+def test_an_index_of_sqlite_that_disagrees_with_its_table_is_found(tmp_path):
+    with opened(str(tmp_path / "mirror")) as (_, writer):
+        writer.append(story().blocks[:2])
+    with closing(sqlite3.connect(tmp_path / "mirror")) as connection, connection:
+        connection.execute("PRAGMA writable_schema = ON")
+        swap = "replace(sql, '(owner', '(model') WHERE name = 'twins_by_owner'"
+        connection.execute(f"UPDATE sqlite_schema SET sql = {swap}")
+    with opened(str(tmp_path / "mirror")) as (database, _):
+        assert "twins_by_owner" in keys(check(database), "(file)")[0]
+
+
+@given(st.sets(st.binary(min_size=2, max_size=2), max_size=12), st.sampled_from([0, 1, 30]))
+def test_the_root_of_sorted_leaves_is_that_of_the_ledgers_tree(beginnings, shared_bytes):
+    paths = sorted((bytes(shared_bytes) + each).ljust(32, b"\1") for each in beginnings)
+    leaves = [(path, make_leaf(path, bytes(32))) for path in paths]
+    expected = state_tree.update_leaves(MemoryState(), None, 0, list(leaves)).root
+    assert tree_root((path, leaf[:32]) for path, leaf in leaves) == expected
