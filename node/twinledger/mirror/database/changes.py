@@ -174,7 +174,8 @@ class ChangeRows:
         if part not in self._newest:
             if update.twin_id in self._created:
                 return ABSENT
-            self._newest[part] = self._past and self._past.previous(*part, update.version)
+            past = self._past
+            self._newest[part] = None if past is None else past.previous(*part, update.version)
         return self._newest[part]
 
     def _put(

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from itertools import chain, groupby
 from typing import Any, Final
 
-from sqlalchemy import Connection, Row, Table, select
+from sqlalchemy import Connection, Row, Table, select, text
 
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.header import BlockHeader
@@ -76,7 +76,7 @@ def check(database: Database) -> Report:
     with database.reading(None) as connection, scratch_database() as scratch:
         position, findings = read_position(connection), Findings(scratch)
         if is_sqlite(connection):  # questions go by the indexes, which nothing else here reads
-            for (fault,) in connection.exec_driver_sql("PRAGMA integrity_check(20)"):
+            for fault in connection.scalars(text("PRAGMA integrity_check(20)")):
                 if fault != "ok":
                     findings.add("(file)", (fault,), "is SQLite's own finding")
         records = 0
@@ -229,8 +229,8 @@ class _History:
                     if value != row[_VALUE]:
                         findings.add(table.name, row[:3], "has columns that differ from its json")
                     if row.copied_at_height is None or not self._may_be_copied(row):
-                        without_value, text = _with_value_apart(tuple(row))
-                        derived.append((without_value, text or "no value"))
+                        without_value, content = _with_value_apart(tuple(row))
+                        derived.append((without_value, content or "no value"))
             findings.note_rows_with_values(table, derived, stored=True)
 
     def _may_be_copied(self, change: Row[Any]) -> bool:
@@ -248,10 +248,10 @@ def _with_value_apart(change: Values) -> tuple[Values, str | None]:
 
     Whether the writer could know that 5 was stored as 5.0 depends on what was pruned at the time.
     """
-    text = change[_VALUE][-1]
-    if text is not None and change[_VALUE][0] in ("int", "list", "map"):
-        text = repr(json.loads(text, parse_int=lambda digits: double_if_equal(int(digits))))
-    return change[: _VALUE.start] + change[_VALUE.stop :], text
+    content = change[_VALUE][-1]
+    if content is not None and change[_VALUE][0] in ("int", "list", "map"):
+        content = repr(json.loads(content, parse_int=lambda digits: double_if_equal(int(digits))))
+    return change[: _VALUE.start] + change[_VALUE.stop :], content
 
 
 def _check_last_changes(connection: Connection, position: Position, findings: Findings) -> None:
