@@ -416,3 +416,8 @@ class Ledger:
     def node(self, name: str) -> OperatedNode:
         """Returns one node, by id or client address, for its member's admins and operators."""
         return OperatedNode(self._session, name)
+
+
+def session_of(ledger: Ledger) -> Session:
+    """Returns a client's session, for the parts of twinledger that call RPCs outside the SDK."""
+    return ledger._session  # noqa: SLF001 - its own module

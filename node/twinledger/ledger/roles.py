@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
+from typing import Final
 
 
 class Role(IntEnum):
@@ -12,3 +13,7 @@ class Role(IntEnum):
     OPERATOR = 2
     DEVICE = 3
     AUDITOR = 4
+
+
+STAFF: Final = frozenset({Role.ADMIN, Role.OPERATOR, Role.AUDITOR})
+"""The roles that may ask how a node is doing."""

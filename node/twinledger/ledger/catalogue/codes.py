@@ -268,6 +268,8 @@ class Code(StrEnum):
 
     # Mirrors: following the node.
     MIRROR_NOT_READY = "MIRROR_NOT_READY"
+    MIRROR_NOT_ALLOWED = "MIRROR_NOT_ALLOWED"
+    MIRROR_DAMAGED = "MIRROR_DAMAGED"
 
     # Mirrors: questions.
     BAD_FILTER = "BAD_FILTER"

@@ -90,6 +90,17 @@ MIRROR: dict[Code, Entry] = {
         DOWN,
         waiting_helps=True,
     ),
+    Code.MIRROR_NOT_ALLOWED: Entry(
+        "A mirror must read the whole ledger, and this identity may not",
+        "Run it as an auditor, whom an admin of your company admits (docs/operations/mirror.md).",
+        DENIED,
+    ),
+    Code.MIRROR_DAMAGED: Entry(
+        "The mirror's database differs from the ledger that the members signed",
+        "Stop the mirror, run this check again with --repair, and start the mirror. If nobody"
+        " has changed the database, distrust the node (docs/operations/mirror.md).",
+        STATE,
+    ),
     # Questions.
     Code.BAD_FILTER: Entry(
         "The filter is not understood",

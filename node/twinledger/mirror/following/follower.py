@@ -1,11 +1,33 @@
-"""The follower: keeps the database at the newest certified block of its node."""
+"""The follower: keeps the database at the newest certified block of its node, whatever fails.
+
+There are two loops. The outer one keeps a client of the node and asks for its status. The inner one
+runs an `Intake` on that client again and again. So while the database is down, the mirror still
+reports on its node and fetches proofs, and while the node is down it serves what it has.
+"""
 
 import asyncio
+from contextlib import AsyncExitStack, suppress
+from pathlib import Path
+from typing import Final, NoReturn
 
 from twinledger.client.ledger import Ledger
+from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
-from twinledger.mirror.following.progress import Progress
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.following.intake import Intake
+from twinledger.mirror.following.link import Link, Source
+from twinledger.mirror.following.progress import Progress, Tracker
+from twinledger.mirror.following.storing import Store
+
+_STATUS_SECONDS: Final = 2.0
+_PAUSE_SECONDS_MIN: Final = 0.1
+_PAUSE_SECONDS_MAX: Final = 3.0
+_LASTING_PAUSE_SECONDS_MAX: Final = 60.0
+"""For errors that do not pass by themselves, such as a forged state, which is costly to fetch."""
+_LINGER_SECONDS: Final = 30.0
+"""How long a client stays open after its node fell silent. Closing it would cancel the calls that
+visitors are making with it, instead of letting them fail with an error."""
 
 
 class Follower:
@@ -14,14 +36,22 @@ class Follower:
     Attributes:
         chain_id: The chain, 32 bytes.
         identity: The name of the mirror's own identity.
-        progress: Its state now; replaced as a whole, so any thread may read it.
     """
 
-    def __init__(self, chain_id: bytes, identity: IdentityName) -> None:
-        self.chain_id: bytes = chain_id
-        self.identity: IdentityName = identity
-        self.progress: Progress = Progress()
-        self._changed = asyncio.Event()
+    def __init__(self, database: Database, source: Source, folder: Path) -> None:
+        """`folder` takes temporary files. Raises CONFIG_INVALID or NO_SUCH_NODE."""
+        self._link = Link(source)
+        self.chain_id: bytes = self._link.profile.chain_id
+        self.identity: IdentityName = IdentityName(source.identity.name)
+        self._folder = folder
+        self._tracker = Tracker()
+        self._store = Store(database, self.chain_id, self._tracker.note_position)
+        self._ledger: Ledger | None = None
+
+    @property
+    def progress(self) -> Progress:
+        """Its state now; any thread may read it."""
+        return self._tracker.progress
 
     @property
     def ledger(self) -> Ledger:
@@ -30,10 +60,111 @@ class Follower:
         Raises:
             LedgerError: CONNECTION_LOST while the node is unreachable.
         """
-        raise LedgerError(Code.CONNECTION_LOST, "the mirror's node does not answer")
+        if self._ledger is None:
+            raise LedgerError(Code.CONNECTION_LOST, "the mirror's node does not answer")
+        return self._ledger
 
     async def wait_beyond(self, height: int) -> int:
         """Waits until the mirror serves a greater height, and returns that height."""
-        while self.progress.height is None or self.progress.height <= height:
-            await self._changed.wait()
-        return self.progress.height
+        return await self._tracker.wait_beyond(height)
+
+    async def open(self) -> None:
+        """Looks at the database. One that is down or full is tried again by `run`.
+
+        Raises:
+            LedgerError: waiting cannot help, as with the database of another ledger or version.
+        """
+        try:
+            await self._store.position()
+        except LedgerError as error:
+            if not CATALOGUE[error.code].waiting_helps:
+                raise
+            self._tracker.note_failure(error)
+
+    async def close(self) -> None:
+        """Lets the running write end, and releases the database."""
+        await self._store.close()
+
+    async def run(self) -> NoReturn:
+        """Follows until it is cancelled.
+
+        Raises:
+            LedgerError: MIRROR_NOT_ALLOWED if the node refuses the identity from the start.
+        """
+        try:
+            async with asyncio.TaskGroup() as lingering:
+                while True:
+                    await self._use_node(lingering)
+                    await self._pause()
+                    with suppress(LedgerError):  # `Intake` reports it when the node is back
+                        await self._store.position()
+                    if self._tracker.failures > 1:  # not for a node that merely restarts
+                        await self._link.ask_others()
+        except ExceptionGroup as group:
+            raise _first_of(group) from None
+
+    async def _use_node(self, lingering: asyncio.TaskGroup) -> None:
+        """Connects and follows, until the node does not answer."""
+        async with AsyncExitStack() as stack:
+            try:
+                ledger = await stack.enter_async_context(self._link.open())
+                self._tracker.note_node(await ledger.status())
+                self._ledger = ledger
+                async with asyncio.TaskGroup() as tasks:
+                    tasks.create_task(self._watch(ledger))
+                    tasks.create_task(self._keep_taking(ledger))
+            except (LedgerError, ExceptionGroup) as error:
+                self._fail(error)
+            finally:
+                was_shared, self._ledger = self._ledger is not None, None
+                self._tracker.note_node(None)
+            if was_shared:
+                lingering.create_task(_close_later(stack.pop_all()))
+
+    async def _watch(self, ledger: Ledger) -> NoReturn:
+        while True:
+            await self._link.learn(ledger)
+            await asyncio.sleep(_STATUS_SECONDS)
+            self._tracker.note_node(await ledger.status())
+
+    async def _keep_taking(self, ledger: Ledger) -> NoReturn:
+        while True:
+            try:
+                await Intake(ledger, self._link, self._store, self._tracker, self._folder).run()
+            except ExceptionGroup as group:
+                if _first_of(group).code is Code.CONNECTION_LOST:
+                    raise  # the node may return with another certificate
+                self._fail(group)
+                await self._pause()
+
+    def _fail(self, raised: Exception) -> None:
+        """Records a failure; raises it if the mirror must not go on."""
+        error = _first_of(raised)
+        if error.code is Code.ACCESS_DENIED:
+            error = LedgerError(Code.MIRROR_NOT_ALLOWED, self.identity)
+        if error.code is Code.MIRROR_NOT_ALLOWED and not self._tracker.has_succeeded:
+            raise error
+        self._tracker.note_failure(error)
+
+    async def _pause(self) -> None:
+        error = self.progress.error
+        lasting = error is not None and not CATALOGUE[error.code].waiting_helps
+        longest = _LASTING_PAUSE_SECONDS_MAX if lasting else _PAUSE_SECONDS_MAX
+        doublings = min(max(self._tracker.failures - 1, 0), 16)
+        await asyncio.sleep(min(longest, _PAUSE_SECONDS_MIN * 2**doublings))
+
+
+async def _close_later(client: AsyncExitStack) -> None:
+    async with client:
+        await asyncio.sleep(_LINGER_SECONDS)
+
+
+def _first_of(error: Exception) -> LedgerError:
+    """Returns the error that began a failure. A node's records can provoke any exception."""
+    while isinstance(error, ExceptionGroup):
+        error = error.exceptions[0]
+    if isinstance(error, LedgerError):
+        return error
+    internal = LedgerError(Code.INTERNAL, repr(error))
+    internal.__cause__ = error
+    return internal

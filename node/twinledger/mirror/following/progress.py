@@ -1,10 +1,15 @@
 """How far a mirror has followed its node, and what holds it up."""
 
-from dataclasses import dataclass
+import asyncio
+import logging
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from twinledger.client.records.chain import NodeStatus
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.position import Position
+
+_logger = logging.getLogger(__name__)
 
 
 class Phase(StrEnum):
@@ -28,9 +33,11 @@ class Progress:
         phase: The work that it is doing.
         height: The height of the state that it serves; None while it has none.
         history_height: The height of its newest block; None without any.
-        certified_height: The newest certified height that the node has proven; None before that.
+        certified_height: The newest certified height, according to the node; None before that.
         error: The reason why it is waiting; None in every other phase.
         node: The node's newest status; None while the node is silent.
+        caught_up: Whether it serves at least what was certified when it reached its node.
+        errors: The number of attempts that have failed since it started.
     """
 
     phase: Phase = Phase.STARTING
@@ -39,6 +46,8 @@ class Progress:
     certified_height: int | None = None
     error: LedgerError | None = None
     node: NodeStatus | None = None
+    caught_up: bool = False
+    errors: int = 0
 
     @property
     def lag(self) -> int | None:
@@ -47,3 +56,78 @@ class Progress:
             return None
         stored = -1 if self.history_height is None else self.history_height
         return max(0, self.certified_height - stored)
+
+
+class Tracker:
+    """Makes every change of a follower's progress, and logs those that an operator wants to see.
+
+    Attributes:
+        progress: The progress now; replaced as a whole, so any thread may read it.
+        failures: The number of failed attempts since the last success.
+        has_succeeded: Whether the node has ever fed it.
+    """
+
+    def __init__(self) -> None:
+        self.progress: Progress = Progress()
+        self.failures: int = 0
+        self.has_succeeded: bool = False
+        self._goal: int | None = None
+        self._logged: set[Code] = set()
+        self._changed = asyncio.Event()
+
+    async def wait_beyond(self, height: int) -> int:
+        """Waits until the mirror serves a greater height, and returns that height."""
+        while self.progress.height is None or self.progress.height <= height:
+            await self._changed.wait()
+        return self.progress.height
+
+    def note_position(self, position: Position) -> None:
+        """Records what the database holds."""
+        newest = None if position.newest is None else position.newest.height
+        self._set(replace(self.progress, height=position.height, history_height=newest))
+
+    def note_node(self, status: NodeStatus | None) -> None:
+        """Records the node's status, or its silence."""
+        self._set(replace(self.progress, node=status))
+        if status is not None and status.certified_height is not None:
+            self.note_certified(status.certified_height)
+
+    def note_certified(self, height: int) -> None:
+        """Records that a height is certified."""
+        greatest = max(height, self.progress.certified_height or 0)
+        self._set(replace(self.progress, certified_height=greatest))
+
+    def note_head(self, height: int) -> None:
+        """Records the head that the node has just proven, which a recovery may have lowered."""
+        if not self.progress.caught_up:
+            self._goal = height
+        self._set(replace(self.progress, certified_height=height))
+
+    def note_success(self) -> None:
+        """Records that nothing holds the follower up."""
+        self.has_succeeded = True
+        phase = Phase.COPYING if self.progress.height is None else Phase.FOLLOWING
+        if phase is not self.progress.phase:
+            _logger.info("%s", phase, extra={"height": self.progress.history_height})
+        if phase is Phase.FOLLOWING:  # a copy may yet fail as it did before
+            self.failures = 0
+            self._logged.clear()
+        self._set(replace(self.progress, phase=phase, error=None))
+
+    def note_failure(self, error: LedgerError) -> None:
+        """Records a failed attempt. Each kind of error is logged once until the next success."""
+        self.failures += 1
+        if error.code not in self._logged:
+            self._logged.add(error.code)
+            cause = error.__cause__ if error.code is Code.INTERNAL else None
+            _logger.warning("%s", error, extra={"code": error.code}, exc_info=cause)
+        errors = self.progress.errors + 1
+        self._set(replace(self.progress, phase=Phase.WAITING, error=error, errors=errors))
+
+    def _set(self, progress: Progress) -> None:
+        height, previous = progress.height, self.progress.height
+        caught_up = height is not None and self._goal is not None and height >= self._goal
+        self.progress = replace(progress, caught_up=caught_up)
+        if height != previous:
+            self._changed.set()
+            self._changed = asyncio.Event()

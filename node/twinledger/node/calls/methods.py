@@ -16,7 +16,7 @@ from google.protobuf.descriptor import ServiceDescriptor
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import RANGES
-from twinledger.ledger.roles import Role
+from twinledger.ledger.roles import STAFF, Role
 
 FRAME_BYTES: Final = 64 << 10
 """Room for the other fields of a request that carries transactions or blocks."""
@@ -104,7 +104,7 @@ def declared_methods(service: type[Service]) -> dict[str, Method]:
 
 
 _ROLES: Final = {
-    Audience.STAFF: frozenset({Role.ADMIN, Role.OPERATOR, Role.AUDITOR}),
+    Audience.STAFF: STAFF,
     Audience.LEDGER_READERS: frozenset({Role.ADMIN, Role.AUDITOR}),
     Audience.OWN_OPERATORS: frozenset({Role.ADMIN, Role.OPERATOR}),
 }

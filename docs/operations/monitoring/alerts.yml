@@ -1,0 +1,89 @@
+# Alert rules for a twinledger mirror and its node. See ../monitoring.md.
+# They expect the scrape job to be called twinledger.
+groups:
+  - name: twinledger-mirror
+    rules:
+      - alert: TwinledgerMirrorDown
+        expr: up{job="twinledger"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The mirror cannot be scraped, so nothing is known about its node either.
+      - alert: TwinledgerMirrorWaiting
+        expr: twinledger_mirror_phase{phase="waiting"} == 1 and ignoring (phase) twinledger_node_up == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The node answers, but the mirror stores no blocks. Its log says why.
+      - alert: TwinledgerMirrorRefusesNode
+        expr: twinledger_mirror_error{code=~"HEAD_.*|ANSWER_UNPROVEN|STATE_MISMATCH|PROOF_.*|CERTIFICATE_INVALID|QUORUM_MISSING"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The node sent something that the members did not certify: {{ $labels.code }}."
+      - alert: TwinledgerMirrorBehind
+        expr: twinledger_mirror_lag_blocks > 1000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror is more than 1,000 blocks behind its node.
+      - alert: TwinledgerMirrorServerErrors
+        expr: sum without (part, status) (rate(twinledger_mirror_requests_total{status=~"5.."}[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror answers requests with server errors.
+
+  - name: twinledger-node
+    rules:
+      - alert: TwinledgerNodeDown
+        expr: twinledger_node_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The node does not answer its mirror.
+      - alert: TwinledgerNoLeader
+        expr: twinledger_node_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The node knows no leader, so it accepts no changes.
+      - alert: TwinledgerNotCertifying
+        expr: time() - twinledger_node_certified_timestamp_seconds > 120
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Too few members sign, so proofs and mirrors show an old state.
+      - alert: TwinledgerWitnessConvicted
+        expr: twinledger_node_convicted_witnesses > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A member has signed two histories. See docs/operations/evidence.md.
+      - alert: TwinledgerPeerDisconnected
+        expr: twinledger_node_peer_connected == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The node is not connected to {{ $labels.peer }}."
+      - alert: TwinledgerDiskFilling
+        expr: predict_linear(twinledger_node_disk_free_bytes[6h], 3 * 86400) < 0 or twinledger_node_disk_free_bytes < 2 * 2^30
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The node's disk is nearly full, or will be in three days. See docs/operations/disk-full.md.
+      - alert: TwinledgerPoolFull
+        expr: twinledger_node_pool_transactions / twinledger_node_pool_transactions_max > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Transactions arrive faster than they are ordered.
+      - alert: TwinledgerClockWrong
+        expr: abs(twinledger_node_clock_ahead_seconds) > 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The node's clock differs from the others. See docs/operations/time.md.
+      - alert: TwinledgerCertificateExpires
+        expr: twinledger_node_tls_certificate_left_seconds < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The TLS certificate of {{ $labels.node }} expires within two weeks. See docs/operations/rotate.md."

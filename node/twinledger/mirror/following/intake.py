@@ -1,0 +1,201 @@
+"""One stream of blocks from the node into the database, until something fails.
+
+It starts from what the database holds and keeps nothing else, so starting again is the cure for
+every failure, a kill included::
+
+    prove the node's head -> cut what a recovery cut off -> receive blocks from the next height
+      with a state:    verify a batch, store it with its changed records; again
+      without a state: store history up to the head, copy the state, go on with the blocks after it
+"""
+
+import asyncio
+import logging
+import time
+from collections import deque
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing, closing
+from pathlib import Path
+from typing import Final
+
+from twinledger.client import proofs
+from twinledger.client.ledger import Ledger
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.heads.checkpoint import head_of
+from twinledger.mirror.database.position import Position
+from twinledger.mirror.following import streams, verifying
+from twinledger.mirror.following.backlog import Backlog
+from twinledger.mirror.following.link import Link
+from twinledger.mirror.following.progress import Tracker
+from twinledger.mirror.following.storing import Records, Store
+from twinledger.v1 import mirror_service_pb2 as pb
+
+BATCH_BYTES: Final = 2 << 20
+"""A batch takes the messages that have arrived, until it has this size."""
+BATCH_SECONDS: Final = 0.1
+"""The least time between batches that are not full. Each costs a proof and a synced commit."""
+
+_IDLE_SECONDS: Final = 1.0
+_CONFIRM_SECONDS: Final = 10.0
+_UNAWAITED_CONFIRM_SECONDS: Final = 60.0
+
+_logger = logging.getLogger(__name__)
+
+
+class Intake:
+    """Takes blocks from one client of the node."""
+
+    def __init__(
+        self, ledger: Ledger, link: Link, store: Store, tracker: Tracker, folder: Path
+    ) -> None:
+        """`folder` takes the blocks that arrive while the state is copied."""
+        self._ledger, self._link = ledger, link
+        self._store, self._tracker = store, tracker
+        self._backlog = Backlog(folder)
+        self._received: deque[verifying.Received] = deque()
+        self._checkpoint = b""
+        self._position: Position
+        self._assembler: verifying.Assembler
+        self._epoch = 0
+
+    async def run(self) -> None:
+        """Follows the node; returns only if the database was changed by somebody else.
+
+        Raises:
+            ExceptionGroup: with the LedgerError of the node, of a check or of the database.
+        """
+        with closing(self._backlog):
+            async with asyncio.TaskGroup() as tasks:
+                await self._begin()
+                others = [tasks.create_task(each) for each in (self._receive(), self._confirm())]
+                await self._store_all()
+                for task in others:
+                    task.cancel()
+
+    async def _begin(self) -> None:
+        self._position = await self._store.position()
+        head = await self._ledger.prove(proofs.head())
+        height = head.proven.claim.header.height
+        self._epoch = verifying.epoch_of_proof(head.raw)
+        await self._follow_recovery(head)
+        self._tracker.note_head(height)
+        newest = self._position.newest
+        if newest is not None and height < newest.height:
+            detail = f"it has certified block {height}, and the mirror has {newest.height}"
+            raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
+        if newest is not None and height == newest.height and head.proven.claim.header != newest:
+            raise LedgerError(Code.HEAD_CONFLICT, f"it has another block {height} than the mirror")
+        self._assembler = verifying.Assembler(self._position.next_height)
+
+    async def _follow_recovery(self, head: proofs.Proof) -> None:
+        """Cuts off the blocks that a proven recovery has cut off. Nothing else removes a block."""
+        epoch, newest = verifying.epoch_of_proof(self._position.proof), self._position.newest
+        fork = await asyncio.to_thread(verifying.fork_since, epoch, head.proven)
+        if fork is None or newest is None or newest.height <= fork:
+            return
+        # A cut leaves no proof, so the mirror may have been through these recoveries already.
+        if newest.height <= head.proven.claim.header.height:
+            if (await self._prove(newest.height)).proven.claim.header == newest:
+                return
+        text = "a recovery goes on from height %d; removing the blocks from there up to %d"
+        _logger.warning(text, fork, newest.height)
+        self._position = await self._store.cut(fork)
+
+    async def _prove(self, height: int) -> proofs.Proof:
+        proof = await self._ledger.prove(proofs.block_transactions(height))
+        if verifying.epoch_of_proof(proof.raw) != self._epoch:
+            raise LedgerError(Code.ANSWER_UNPROVEN, "it has changed its epoch while it ran")
+        return proof
+
+    async def _receive(self) -> None:
+        async with aclosing(streams.blocks(self._ledger, self._position.next_height)) as messages:
+            async for message in messages:
+                await self._backlog.put(message.SerializeToString())
+
+    async def _confirm(self) -> None:
+        """Tells the node what it may prune. It is repeated, as the node may have lost its note."""
+        while True:
+            await asyncio.sleep(_CONFIRM_SECONDS)
+            newest = self._position.newest
+            if newest is not None and not await streams.confirm_archived(self._ledger, newest):
+                await asyncio.sleep(_UNAWAITED_CONFIRM_SECONDS - _CONFIRM_SECONDS)
+
+    async def _store_all(self) -> None:
+        while True:
+            if self._position.height is None and self._position.newest is not None:
+                await self._copy_state()
+            elif await self._has_news():
+                await self._store_batch()
+            elif await self._store.position() != self._position:
+                _logger.warning("the database was deleted or replaced; starting from what it has")
+                return
+
+    async def _has_news(self) -> bool:
+        if self._received or self._backlog:
+            return True
+        self._backlog.spill(allowed=False)
+        return await self._backlog.wait(_IDLE_SECONDS)
+
+    async def _copy_state(self) -> None:
+        """Takes history up to a height that is fixed now, so that no load can keep it from that."""
+        await self._store_until(self._tracker.progress.certified_height or 0)
+        self._backlog.spill(allowed=True)
+        async with aclosing(streams.state(self._ledger)) as messages:
+            first = await anext(messages, None)
+            if first is None or first.height < self._position.next_height - 1:
+                raise LedgerError(Code.HEIGHT_NOT_REACHED, "its state is older than its blocks")
+            await self._store_until(first.height)
+            async with aclosing(_records(first, messages)) as parts:
+                self._position = await self._store.replace_state(first.height, parts)
+        self._tracker.note_success()
+
+    async def _store_until(self, height: int) -> None:
+        while self._position.next_height <= height:
+            await self._store_batch(height)
+
+    async def _store_batch(self, height_max: int | None = None) -> None:
+        """Verifies and stores the blocks that have arrived, waiting for one message if need be."""
+        started, size = time.monotonic(), 0
+        while size < BATCH_BYTES and (self._backlog or not (size or self._received)):
+            size += self._unpack(await self._backlog.take())
+        count = len(self._received)
+        if height_max is not None:
+            count = min(count, height_max + 1 - self._position.next_height)
+        if count:
+            await self._append([self._received.popleft() for _ in range(count)])
+        self._tracker.note_success()
+        if count and size < BATCH_BYTES:
+            await asyncio.sleep(started + BATCH_SECONDS - time.monotonic())
+
+    def _unpack(self, raw: bytes) -> int:
+        message = pb.StreamCertifiedBlocksResponse.FromString(raw)
+        self._received += self._assembler.add(message.parts)
+        self._checkpoint = message.checkpoint or self._checkpoint
+        return len(raw) + 1
+
+    async def _append(self, batch: list[verifying.Received]) -> None:
+        last, previous = batch[-1].header, self._position.newest
+        proof = await self._prove(last.height)
+        self._tracker.note_certified(proof.proven.certificate.checkpoint.height)
+        blocks = await asyncio.to_thread(verifying.verified, batch, previous, proof.proven)
+        checkpoint = self._take_checkpoint(last, proof)
+        self._position = await self._store.append(blocks, checkpoint, proof.raw)
+        if previous is not None and previous.consortium_hash != last.consortium_hash:
+            # The node may present a new certificate long before the client would ask by itself.
+            await self._ledger.head()
+            await self._link.learn(self._ledger)
+
+    def _take_checkpoint(self, last: BlockHeader, proof: proofs.Proof) -> bytes | None:
+        """Returns the node's newest checkpoint if it is certified, once the blocks reach it."""
+        if not self._checkpoint or head_of(self._checkpoint).height > last.height:
+            return None
+        checkpoint, self._checkpoint = self._checkpoint, b""
+        return checkpoint if verifying.is_certified(checkpoint, proof.proven) else None
+
+
+async def _records(
+    first: pb.StreamStateResponse, others: AsyncIterator[pb.StreamStateResponse]
+) -> AsyncGenerator[Records, None]:
+    yield [(each.key, each.value) for each in first.records]
+    async for message in others:
+        yield [(each.key, each.value) for each in message.records]

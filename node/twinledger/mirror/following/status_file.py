@@ -1,0 +1,85 @@
+"""The file in which a running mirror reports its address and its phase, for `mirror status`.
+
+The mirror holds a lock on it, which ends with the process however that ends. So the file of a
+killed mirror misleads nobody, and two mirrors cannot run in one folder.
+"""
+
+import fcntl
+import json
+import os
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Final, Self
+
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.following.progress import Phase, Progress
+
+FILE_NAME: Final = "status.json"
+_SIZE: Final = 4096
+"""It is padded to this size and overwritten in place, which works on a full disk too."""
+_ERROR_LENGTH_MAX: Final = 300
+
+
+@dataclass(frozen=True, slots=True)
+class Running:
+    """A running mirror's report on itself; `error` is the reason why it is waiting."""
+
+    url: str
+    pid: int
+    phase: str = Phase.STARTING
+    error: str | None = None
+
+
+class StatusFile:
+    """The file as its mirror writes it."""
+
+    def __init__(self, folder: Path, url: str) -> None:
+        """Makes the folder and the file; raises DATABASE_IN_USE or CONFIG_INVALID."""
+        self._path = folder / FILE_NAME
+        self._url = url
+        with errors_naming(folder):
+            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._descriptor = self._open()
+        self._written: Running | None = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        os.close(self._descriptor)
+
+    def report(self, progress: Progress) -> None:
+        """Writes the phase if it has changed, or the file was deleted; raises CONFIG_INVALID."""
+        error = progress.error and progress.error.summary[:_ERROR_LENGTH_MAX]
+        running = Running(self._url, os.getpid(), progress.phase, error)
+        with errors_naming(self._path):
+            if not os.fstat(self._descriptor).st_nlink and self._path.parent.is_dir():
+                deleted, self._descriptor, self._written = self._descriptor, self._open(), None
+                os.close(deleted)
+            if running != self._written:
+                os.pwrite(self._descriptor, json.dumps(asdict(running)).ljust(_SIZE).encode(), 0)
+                self._written = running
+
+    def _open(self) -> int:
+        descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600)
+        try:
+            fcntl.lockf(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            os.close(descriptor)
+            detail = f"another mirror runs in {self._path.parent}"
+            raise LedgerError(Code.DATABASE_IN_USE, detail) from None
+        return descriptor
+
+
+def read_running(folder: Path) -> Running | None:
+    """Returns the report of the mirror that runs in a folder, or None; raises CONFIG_INVALID."""
+    path = folder / FILE_NAME
+    with errors_naming(path), suppress(FileNotFoundError), path.open("rb") as file:
+        try:
+            os.lockf(file.fileno(), os.F_TEST, 0)  # unlike taking it, this bars no starting mirror
+        except (BlockingIOError, PermissionError):
+            content = file.read(_SIZE)
+            return Running(**json.loads(content)) if content else None
+    return None

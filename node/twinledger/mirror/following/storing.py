@@ -1,0 +1,94 @@
+"""The database's writer for an event loop: it runs in a thread of its own."""
+
+import asyncio
+import queue
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import TypeAlias
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.blocks import CertifiedBlock
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.position import Position
+from twinledger.mirror.database.writing import Writer
+
+Records: TypeAlias = Sequence[tuple[bytes, bytes]]
+
+
+class Store:
+    """Writes one call at a time. A call that is cancelled still commits or fails as a whole."""
+
+    def __init__(
+        self, database: Database, chain_id: bytes, on_position: Callable[[Position], None]
+    ) -> None:
+        """`on_position` receives the database's position after every call."""
+        self._database, self._chain_id = database, chain_id
+        self._on_position = on_position
+        self._writer: Writer | None = None
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="mirror-writer")
+
+    async def position(self) -> Position:
+        """Returns what the database holds; makes its tables if they are missing."""
+        return await self._run(Writer.position)
+
+    async def append(
+        self, blocks: Sequence[CertifiedBlock], checkpoint: bytes | None, proof: bytes
+    ) -> Position:
+        """Stores the next blocks."""
+        return await self._run(lambda writer: writer.append(blocks, checkpoint, proof))
+
+    async def cut(self, height: int) -> Position:
+        """Removes the blocks above a height."""
+        return await self._run(lambda writer: writer.cut(height))
+
+    async def replace_state(self, height: int, parts: AsyncIterator[Records]) -> Position:
+        """Replaces the state by records that arrive in parts, unless `parts` raises."""
+        loop = asyncio.get_running_loop()
+        arrived: queue.SimpleQueue[Records | LedgerError | None] = queue.SimpleQueue()
+        room = asyncio.Semaphore(2)
+
+        def records() -> Iterator[tuple[bytes, bytes]]:
+            while (part := arrived.get()) is not None:
+                if isinstance(part, LedgerError):
+                    raise part
+                loop.call_soon_threadsafe(room.release)
+                yield from part
+
+        async def hand_over() -> None:
+            try:
+                async for part in parts:
+                    await room.acquire()
+                    arrived.put(part)
+                arrived.put(None)
+            except LedgerError as error:
+                arrived.put(error)
+
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                handing = tasks.create_task(hand_over())
+                position = await self._run(lambda writer: writer.replace_state(height, records()))
+                handing.cancel()
+        finally:
+            # After a cancellation the thread would wait for ever.
+            arrived.put(LedgerError(Code.STOPPING))
+        return position
+
+    async def close(self) -> None:
+        """Waits for the running call, and closes the writer."""
+        await asyncio.wrap_future(self._thread.submit(self._close))
+        self._thread.shutdown()
+
+    async def _run(self, call: Callable[[Writer], Position]) -> Position:
+        future: Future[Position] = self._thread.submit(lambda: call(self._opened()))
+        position = await asyncio.wrap_future(future)
+        self._on_position(position)
+        return position
+
+    def _opened(self) -> Writer:
+        if self._writer is None:
+            self._writer = Writer(self._database, self._chain_id)
+        return self._writer
+
+    def _close(self) -> None:
+        if self._writer is not None:
+            self._writer.close()

@@ -1,0 +1,95 @@
+"""Puts a mirror together, and runs it until a signal stops it."""
+
+import asyncio
+import logging
+import signal
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from pathlib import Path
+from typing import Final, NoReturn
+
+from fastapi import FastAPI
+from fastapi.responses import PlainTextResponse
+
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror import explorer
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.following.follower import Follower
+from twinledger.mirror.following.link import Source
+from twinledger.mirror.following.status_file import StatusFile
+from twinledger.mirror.metrics import serving as metrics
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.web import application, server
+from twinledger.mirror.web.settings import Settings
+
+_REPORT_SECONDS: Final = 0.5
+
+_logger = logging.getLogger(__name__)
+
+
+def whole_application(mirror: Mirror, settings: Settings) -> FastAPI:
+    """Returns the web application with every part."""
+    app = application.create(mirror, settings)
+    metrics.mount(app, mirror)
+
+    @app.get("/readyz", include_in_schema=False)
+    async def ready() -> PlainTextResponse:
+        if not mirror.follower.progress.caught_up:
+            raise LedgerError(Code.MIRROR_NOT_READY)
+        return PlainTextResponse("ok\n")
+
+    explorer.mount(app)
+    return app
+
+
+async def run(
+    source: Source,
+    folder: Path,
+    database_url: str,
+    settings: Settings,
+    on_serving: Callable[[str], None],
+) -> None:
+    """Runs a mirror until SIGTERM or SIGINT; `on_serving` receives its address.
+
+    Raises:
+        LedgerError: it cannot start, and waiting would not help.
+    """
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    async with AsyncExitStack() as stack:
+        port = stack.enter_context(server.Port(settings))
+        status = stack.enter_context(StatusFile(folder, port.url))
+        database = Database.open(database_url)
+        stack.callback(database.close)
+        follower = Follower(database, source, folder)
+        stack.push_async_callback(follower.close)
+        await follower.open()
+        mirror = Mirror(database, follower)
+        stack.callback(mirror.close)
+        parts = (
+            follower.run(),
+            server.serve(whole_application(mirror, settings), port),
+            _keep_reporting(status, follower),
+            stop.wait(),
+        )
+        tasks = [asyncio.create_task(part) for part in parts]
+        stack.push_async_callback(cancel_and_wait, *tasks)
+        on_serving(port.url)
+        ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        for task in ended:
+            task.result()
+    _logger.info("stopped")
+
+
+async def _keep_reporting(status: StatusFile, follower: Follower) -> NoReturn:
+    has_warned = False
+    while True:
+        try:
+            status.report(follower.progress)
+        except LedgerError as error:
+            if not has_warned:
+                _logger.warning("cannot report the mirror's status: %s", error.summary)
+            has_warned = True
+        await asyncio.sleep(_REPORT_SECONDS)
