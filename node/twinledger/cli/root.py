@@ -92,6 +92,13 @@ COMMANDS = {
         "Set up, run, back up and check your company's server.",
         _OPERATING,
     ),
+    "mirror": LazyCommand(
+        f"{_HERE}.mirror.group",
+        "mirror",
+        "mirror",
+        "Run your company's explorer, REST interface and SQL copy.",
+        _OPERATING,
+    ),
     "sim": LazyCommand(
         f"{_HERE}.local.sim",
         "sim",

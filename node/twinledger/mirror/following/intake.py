@@ -94,9 +94,9 @@ class Intake:
         if fork is None or newest is None or newest.height <= fork:
             return
         # A cut leaves no proof, so the mirror may have been through these recoveries already.
-        if newest.height <= head.proven.claim.header.height:
-            if (await self._prove(newest.height)).proven.claim.header == newest:
-                return
+        has_height = newest.height <= head.proven.claim.header.height
+        if has_height and (await self._prove(newest.height)).proven.claim.header == newest:
+            return
         text = "a recovery goes on from height %d; removing the blocks from there up to %d"
         _logger.warning(text, fork, newest.height)
         self._position = await self._store.cut(fork)

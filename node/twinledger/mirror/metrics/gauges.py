@@ -57,7 +57,9 @@ def _of_mirror(progress: Progress) -> Iterator[Metric]:
     phases = {phase.value: phase is progress.phase for phase in Phase}
     errors = {} if progress.error is None else {str(progress.error.code): 1}
     yield _gauge("mirror_height", "The height of the state that it serves.", progress.height)
-    yield _gauge("mirror_history_height", "The height of its newest block.", progress.history_height)
+    yield _gauge(
+        "mirror_history_height", "The height of its newest block.", progress.history_height
+    )
     yield _gauge("mirror_lag_blocks", "Certified blocks that it has not stored yet.", progress.lag)
     yield _labelled("mirror_phase", "1 for the work that it is doing.", "phase", phases)
     yield _labelled("mirror_error", "1 for the error that holds it up.", "code", errors)

@@ -1,0 +1,1 @@
+"""`twinledger mirror`. Read `group` (the table), `options` (folder and database), then `run`."""

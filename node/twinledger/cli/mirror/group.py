@@ -1,0 +1,32 @@
+"""`twinledger mirror`: the table of commands that run and inspect a mirror."""
+
+from typing import Final
+
+import click
+
+from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
+
+_HERE: Final = "twinledger.cli.mirror"
+
+COMMANDS: Final = {
+    "run": LazyCommand(f"{_HERE}.run", "run", "mirror", "Run a mirror until it is stopped."),
+    "status": LazyCommand(
+        f"{_HERE}.status", "status", "mirror", "Show a mirror's address, and how far it has come."
+    ),
+}
+
+
+@click.group(
+    cls=LazyGroup,
+    lazy_commands=COMMANDS,
+    example="""
+twinledger mirror run --profile auditor.toml --dir mirror
+twinledger mirror status --profile auditor.toml --dir mirror
+""",
+)
+def mirror() -> None:
+    """Runs and checks a mirror: your company's copy of the ledger for looking at.
+
+    It follows your node, keeps what the members have signed in an SQL database, and serves the
+    explorer for browsers, a REST interface and metrics.
+    """

@@ -1,0 +1,54 @@
+"""The options that name a mirror's folder and its database."""
+
+import functools
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.options import DIRECTORY
+
+DATABASE_VARIABLE: Final = "TWINLEDGER_MIRROR_DATABASE"
+DEFAULT_FOLDER: Final = "mirror"
+_SQLITE_FILE: Final = "mirror.sqlite"
+
+
+@dataclass(frozen=True, slots=True)
+class Files:
+    """A mirror's folder, and the path or address of its database, which may hold a password."""
+
+    folder: Path
+    database: str
+
+
+def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds the connection options, `--dir` and `--database`; the command also gets `files`."""
+
+    @connection_options
+    @click.option(
+        "--dir",
+        "folder",
+        type=DIRECTORY,
+        help=f"The mirror's folder. [default: {DEFAULT_FOLDER}, here or in a trial ledger]",
+    )
+    @click.option(
+        "--database",
+        metavar="URL",
+        envvar=DATABASE_VARIABLE,
+        help=f"postgresql://... or a file, instead of {_SQLITE_FILE} in that folder. Other users of"
+        f" this machine can read an option, so give a password by the environment:"
+        f" {DATABASE_VARIABLE}.",
+    )
+    @functools.wraps(command)
+    def with_files(
+        connection: Connection, folder: Path | None, database: str | None, **kwargs: Any
+    ) -> Any:
+        devnet = connection.target.devnet
+        folder = (folder or (devnet.path if devnet else Path()) / DEFAULT_FOLDER).absolute()
+        files = Files(folder, database or str(folder / _SQLITE_FILE))
+        return command(connection=connection, files=files, **kwargs)
+
+    return with_files

@@ -1,0 +1,67 @@
+"""`twinledger mirror run`."""
+
+import asyncio
+from functools import partial
+from pathlib import Path
+
+import click
+
+from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import FILE
+from twinledger.credentials.profile import Profile
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.following.link import Source
+from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, Settings
+from twinledger.node.logs import configure_logs
+
+
+@click.command(cls=ExampledCommand, example="twinledger mirror run --profile auditor.toml")
+@mirror_options
+@click.option(
+    "--listen",
+    default=DEFAULT_ADDRESS,
+    show_default=True,
+    metavar="HOST:PORT",
+    help="Serve here; port 0 takes a free one. Beyond this machine it needs TLS and logins.",
+)
+@click.option("--tls-certificate", type=FILE, help="The certificate for HTTPS, with its chain.")
+@click.option("--tls-key", type=FILE, help="That certificate's private key.")
+@click.option(
+    "--require-login", is_flag=True, help="Demand a login on this machine too, as behind a proxy."
+)
+def run(
+    connection: Connection,
+    files: Files,
+    listen: str,
+    tls_certificate: Path | None,
+    tls_key: Path | None,
+    require_login: bool,
+) -> None:
+    """Runs a mirror until it receives SIGTERM or Ctrl-C.
+
+    It follows the node of its identity's member, or the one that --node names, and no other. The
+    identity must be an auditor or an admin. It prints its address, and logs JSON lines to standard
+    error. It also starts while its node or its database is down, and waits for them.
+    """
+    logins = files.folder / LOGINS_FILE
+    settings = Settings(listen, logins, tls_certificate, tls_key, require_login)
+    source = _source_of(connection)
+    from twinledger.mirror import running  # slow to import
+
+    configure_logs(source.identity.name, "info")
+    asyncio.run(running.run(source, files.folder, files.database, settings, _announce))
+
+
+def _announce(url: str) -> None:
+    click.echo(f"The mirror serves at {url}")
+
+
+def _source_of(connection: Connection) -> Source:
+    target, file = connection.target, connection.profile_file
+    if not connection.verify:
+        raise click.UsageError("a mirror always checks proofs, so it has no --unverified")
+    if target.identity is None or file is None:
+        raise LedgerError(Code.MIRROR_NOT_ALLOWED, "the profile names no key")
+    return Source(partial(Profile.load, file), target.identity, connection.node, target.file)

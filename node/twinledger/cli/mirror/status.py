@@ -1,0 +1,106 @@
+"""`twinledger mirror status`."""
+
+from contextlib import closing
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+import click
+
+from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.examples import ExampledCommand
+from twinledger.cli.shell.options import json_option
+from twinledger.cli.shell.output import print_fields, print_json, print_warnings, time_text
+from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.position import identify, read_position
+from twinledger.mirror.following.status_file import read_running
+
+_NODE_SECONDS_MAX: Final = 5.0
+
+
+@dataclass(slots=True)
+class Status:
+    """The reports of the process, the database and the ledger; None where one is silent."""
+
+    database: str
+    url: str | None = None
+    pid: int | None = None
+    phase: str = "stopped"
+    height: int | None = None
+    history_from: int | None = None
+    history_height: int | None = None
+    block_time_us: int | None = None
+    certified_height: int | None = None
+    warnings: list[str] = field(default_factory=list)
+
+
+@click.command(cls=ExampledCommand, example="twinledger mirror status --profile auditor.toml")
+@mirror_options
+@json_option
+def status(connection: Connection, files: Files, as_json: bool) -> None:
+    """Shows a mirror's address, how far it has come, and what holds it up.
+
+    It also works while the mirror, its database or its node is down.
+    """
+    with closing(Database.open(files.database)) as database:
+        report = Status(database.name)
+        if running := read_running(files.folder):
+            report.url, report.pid, report.phase = running.url, running.pid, running.phase
+            report.warnings += [running.error] if running.error else []
+        _add_database(report, database, connection.target.trusted.chain_id)
+    _add_ledger(report, connection)
+    if as_json:
+        print_json(report)
+    else:
+        _print(report)
+
+
+def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
+    try:
+        with database.reading() as snapshot:
+            stored_chain, position = identify(snapshot, database.name), read_position(snapshot)
+    except LedgerError as error:
+        if error.code is Code.MIRROR_NOT_READY and report.pid is None:
+            detail = f"no mirror has run here: {error.detail}"
+            raise LedgerError(Code.CONFIG_INVALID, detail) from None
+        if not CATALOGUE[error.code].waiting_helps:
+            raise
+        report.warnings.append(error.summary)
+        return
+    if stored_chain != chain_id.hex():
+        raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, database.name)
+    report.height = position.height
+    if position.newest is not None:
+        report.history_from, report.history_height = position.history_from, position.newest.height
+        report.block_time_us = position.newest.time_us
+
+
+def _add_ledger(report: Status, connection: Connection) -> None:
+    impatient = replace(
+        connection, timeout_seconds=min(connection.timeout_seconds, _NODE_SECONDS_MAX)
+    )
+    try:
+        report.certified_height = impatient.run(lambda ledger: ledger.head()).certified_height
+    except LedgerError as error:
+        report.warnings.append(error.summary)
+
+
+def _print(report: Status) -> None:
+    bodies = None
+    if report.history_height is not None:
+        bodies = f"from height {report.history_from} on"
+    print_fields(
+        [
+            ("address", report.url),
+            ("phase", report.phase),
+            ("database", report.database),
+            ("height", report.height),
+            ("newest block", report.history_height),
+            ("its time", time_text(report.block_time_us)),
+            ("certified", report.certified_height),
+            ("whole history", bodies),
+        ]
+    )
+    print_warnings(dict.fromkeys(report.warnings))
