@@ -52,7 +52,7 @@ class StatusFile:
 
     def report(self, progress: Progress) -> None:
         """Writes the phase if it has changed, or the file was deleted; raises CONFIG_INVALID."""
-        error = progress.error and progress.error.summary[:_ERROR_LENGTH_MAX]
+        error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
         running = Running(self._url, os.getpid(), progress.phase, error)
         with errors_naming(self._path):
             if not os.fstat(self._descriptor).st_nlink and self._path.parent.is_dir():
