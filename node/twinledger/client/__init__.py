@@ -10,7 +10,7 @@ Read in this order:
 * ``ledger``, the connected client, with ``twins``, ``models``, ``identities``, ``access`` and
   ``operated_node``; ``connecting`` opens it; ``commands`` waits for requests and answers.
 * ``operations`` and ``proofs`` build the operations to submit and the questions to prove; ``wire``
-  builds their values and requests, and ``samples`` their batches.
+  builds their values and requests, and ``samples`` their batches. ``typed_times`` reads times.
 * ``records/``: the results that calls return.
 * ``connection/``: nodes, retries and errors.
 * ``sending/`` and ``reading/``, which build on those two and do not import each other.

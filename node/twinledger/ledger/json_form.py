@@ -113,11 +113,16 @@ def record_to_json(record: Any, /, *, without: Collection[str] = (), **extra: An
         **extra: Entries that are added, or that replace the field of the same name.
     """
     fields = {
-        _TWIN_REFERENCES.get(field.name, field.name): getattr(record, field.name)
+        record_field_name(field.name): getattr(record, field.name)
         for field in dataclasses.fields(record)
         if field.name not in without and not field.name.startswith("_")
     }
     return to_json(fields | extra)
+
+
+def record_field_name(name: str) -> str:
+    """Returns the name in JSON of a record's field."""
+    return _TWIN_REFERENCES.get(name, name)
 
 
 def _enum_to_json(member: Enum) -> str | list[str]:
@@ -145,7 +150,7 @@ def _message_to_json(message: Message) -> Any:
 
 def _field_to_json(field: Any, content: Any) -> Any:
     if field.enum_type is not None:
-        return _enum_names(field.enum_type).get(content, content)
+        return enum_names(field.enum_type).get(content, content)
     return to_json(content)
 
 
@@ -157,13 +162,13 @@ def _name(field: Any) -> str:
 
 
 @cache
-def _fields(descriptor: Any) -> dict[str, Any]:
+def message_fields(descriptor: Any) -> dict[str, Any]:
     """Returns a message's fields by their names in JSON."""
     return {_name(field): field for field in descriptor.fields}
 
 
 @cache
-def _enum_names(descriptor: Any) -> dict[int, str]:
+def enum_names(descriptor: Any) -> dict[int, str]:
     """Returns an enum's names by number: ``device`` for ROLE_DEVICE. Zero has no name."""
     prefix = descriptor.values_by_number[0].name.removesuffix("UNSPECIFIED")
     return {
@@ -265,7 +270,7 @@ def _fill(message: Message, content: Any, path: str, depth_left: int) -> None:
     if depth_left <= 0:
         refuse(path, f"at most {MAX_MESSAGE_DEPTH} objects may nest", Code.VALUE_TOO_DEEP)
     message.SetInParent()
-    fields = _fields(descriptor)
+    fields = message_fields(descriptor)
     if descriptor.full_name == _OPERATION:
         content = dict(content)
         kind = content.pop("operation", None)
@@ -306,7 +311,7 @@ def _set_field(message: Message, field: Any, content: Any, path: str, depth_left
 def _scalar(field: Any, content: Any, path: str) -> Any:
     # An enum's number is accepted too: that is how a value without a name is written.
     if field.enum_type is not None and type(content) is not int:
-        numbers = {name: number for number, name in _enum_names(field.enum_type).items()}
+        numbers = {name: number for number, name in enum_names(field.enum_type).items()}
         if not isinstance(content, str) or content not in numbers:
             refuse(path, f"expected one of {', '.join(numbers)}")
         return numbers[content]

@@ -10,6 +10,7 @@ A node asks before it builds a claim, and a mirror before it passes on a proof f
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
@@ -25,6 +26,9 @@ from twinledger.twins.state_kinds import (
 )
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import twin_service_pb2 as pb
+
+MAX_ASKED: Final = 1_000
+"""The most keys or transactions that one question may name."""
 
 
 @dataclass(slots=True)

@@ -3,20 +3,17 @@
 import json
 import re
 from collections.abc import Iterable
-from datetime import UTC, datetime
 from typing import Final
 
 import click
 
-from twinledger.client.wire import PropertyValue, microseconds
+from twinledger.client.typed_times import SECONDS_OF_UNIT, block_time, parse_time, relative_time
+from twinledger.client.wire import PropertyValue
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 
-_RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
 _DURATION: Final = re.compile(r"(?P<count>[1-9][0-9]{0,4})(?P<unit>[smhd])")
-_MILLISECONDS: Final = re.compile(r"\.[0-9]{3}[Z+-]")
-_SECONDS_OF_UNIT: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 
 
 def value_of(text: str) -> PropertyValue:
@@ -64,22 +61,6 @@ def amounts(texts: Iterable[str]) -> dict[str, float]:
     return numbers
 
 
-def parse_time(text: str) -> tuple[int, bool]:
-    """Parses an ISO 8601 date or time, or microseconds since 1970.
-
-    Returns:
-        The microseconds, and whether the text has no zone, in which case it is read as UTC.
-
-    Raises:
-        ValueError: it is not a time.
-    """
-    if text.removeprefix("-").isdecimal():
-        return int(text), False
-    time = datetime.fromisoformat(text)
-    zoneless = time.tzinfo is None
-    return microseconds(time.replace(tzinfo=UTC) if zoneless else time), zoneless
-
-
 def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) -> int | None:
     """Parses a time to microseconds since 1970; a click callback.
 
@@ -88,9 +69,8 @@ def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) 
     """
     if text is None:
         return None
-    if relative := _RELATIVE_TIME.fullmatch(text):
-        seconds = int(relative["count"] or 0) * _SECONDS_OF_UNIT.get(relative["unit"], 0)
-        return microseconds(datetime.now(UTC)) + seconds * 1_000_000
+    if (relative_us := relative_time(text)) is not None:
+        return relative_us
     message = (
         f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC), or one"
         " like now-2h (s, m, h or d)"
@@ -113,8 +93,7 @@ def moment_of(
         return number
     if text.removeprefix("-").isdecimal():
         raise click.BadParameter(f"{text} is not a block number (height): they begin at 0")
-    # Commands print times to the millisecond; a block's printed time must mean that block.
-    return Timestamp(number + 999 if _MILLISECONDS.search(text) else number)
+    return Timestamp(block_time(text, number))
 
 
 def seconds_of(_ctx: click.Context, _parameter: click.Parameter, text: str) -> int:
@@ -122,7 +101,7 @@ def seconds_of(_ctx: click.Context, _parameter: click.Parameter, text: str) -> i
     duration = _DURATION.fullmatch(text)
     if duration is None:
         raise click.BadParameter(f"{text!r} is not a duration like 30s, 5m, 2h or 1d")
-    return int(duration["count"]) * _SECONDS_OF_UNIT[duration["unit"]]
+    return int(duration["count"]) * SECONDS_OF_UNIT[duration["unit"]]
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

@@ -14,8 +14,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from twinledger.cli.shell.arguments import parse_time, value_of
+from twinledger.cli.shell.arguments import value_of
 from twinledger.client.samples import Samples, sample_of
+from twinledger.client.typed_times import parse_time
 from twinledger.client.wire import PropertyValue
 from twinledger.files.user_files import read_file
 from twinledger.ledger import json_form

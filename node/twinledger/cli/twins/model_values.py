@@ -6,8 +6,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from twinledger.cli.shell.arguments import parse_time, value_of
+from twinledger.cli.shell.arguments import value_of
 from twinledger.client import Code, Ledger, LedgerError, Rejected, Section, Timestamp, Twin
+from twinledger.client.typed_times import parse_time
 from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
 from twinledger.twins.models.describing import all_parts, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX

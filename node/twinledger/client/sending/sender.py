@@ -151,7 +151,7 @@ class Sender:
 
         simulation = await self._session.read(attempt, timeout_seconds)
         if not simulation.receipt.committed:
-            raise _rejected(simulation.receipt)
+            raise rejected(simulation.receipt)
         return simulation
 
 
@@ -188,10 +188,11 @@ def receipt_of(status: TransactionStatus) -> TransactionReceipt:
         raise LedgerError(Code.INTERNAL, "the call did not wait for a receipt")
     if status.receipt.committed:
         return status.receipt
-    raise _rejected(status.receipt)
+    raise rejected(status.receipt)
 
 
-def _rejected(receipt: TransactionReceipt) -> Rejected:
+def rejected(receipt: TransactionReceipt) -> Rejected:
+    """Returns the error of a receipt that had no effect."""
     detail = receipt.detail or f"block {receipt.height}, transaction {receipt.index}"
     if receipt.failed_operation:
         detail += f" (operation {receipt.failed_operation}, counted from 0)"

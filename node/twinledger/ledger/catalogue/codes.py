@@ -275,6 +275,11 @@ class Code(StrEnum):
     BAD_FILTER = "BAD_FILTER"
     BAD_CURSOR = "BAD_CURSOR"
 
+    # Mirrors: proofs and the live stream.
+    PROOF_DIFFERS = "PROOF_DIFFERS"
+    UPDATE_NOT_FOUND = "UPDATE_NOT_FOUND"
+    CURSOR_CUT_OFF = "CURSOR_CUT_OFF"
+
     # Mirrors: logins and requests.
     CROSS_SITE = "CROSS_SITE"
     NOT_LOCAL = "NOT_LOCAL"

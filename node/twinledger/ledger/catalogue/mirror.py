@@ -9,6 +9,7 @@ from twinledger.ledger.catalogue.entry import (
     INVALID,
     LOST,
     MISSING,
+    RANGE,
     STATE,
     UNKNOWN_CALLER,
     Entry,
@@ -111,6 +112,22 @@ MIRROR: dict[Code, Entry] = {
         "The cursor does not continue this list",
         "Pass on the previous page's cursor unchanged, with the same question, or begin again.",
         INVALID,
+    ),
+    # Proofs and the live stream.
+    Code.PROOF_DIFFERS: Entry(
+        "The mirror's tables contradict the ledger's proof",
+        "Do not rely on this answer. Tell whoever runs the mirror to check its database.",
+        LOST,
+    ),
+    Code.UPDATE_NOT_FOUND: Entry(
+        "The twin has no update of that version",
+        "Look the version up in the twin's history.",
+        MISSING,
+    ),
+    Code.CURSOR_CUT_OFF: Entry(
+        "The cursor's block was cut off by a recovery, or belongs to another ledger",
+        "Updates that you received may be void. Read the twins again, and stream from that height.",
+        RANGE,
     ),
     # Logins and requests.
     Code.CROSS_SITE: Entry(

@@ -12,11 +12,10 @@ from twinledger.proofs.building import reads as read_builder
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import history_claim, transaction_claim
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.visibility import ProofVisibility
+from twinledger.proofs.visibility import MAX_ASKED, ProofVisibility
 from twinledger.v1 import ledger_service_pb2 as pb
 
 TRANSACTION_ID_BYTES: Final = 32
-MAX_ASKED: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,44 @@
+"""Reads times as people type them, on the command line or in a URL."""
+
+import re
+from datetime import UTC, datetime
+from typing import Final
+
+from twinledger.client.wire import microseconds
+
+SECONDS_OF_UNIT: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
+_RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
+_MILLISECONDS: Final = re.compile(r"\.[0-9]{3}[Z+-]")
+
+
+def parse_time(text: str) -> tuple[int, bool]:
+    """Parses an ISO 8601 date or time, or microseconds since 1970.
+
+    Returns:
+        The microseconds, and whether the text has no zone, in which case it is read as UTC.
+
+    Raises:
+        ValueError: it is not a time.
+    """
+    if text.removeprefix("-").isdecimal():
+        return int(text), False
+    time = datetime.fromisoformat(text)
+    zoneless = time.tzinfo is None
+    return microseconds(time.replace(tzinfo=UTC) if zoneless else time), zoneless
+
+
+def relative_time(text: str) -> int | None:
+    """Returns the microseconds of `now`, `now-2h` or `now+30d`; None for any other text."""
+    relative = _RELATIVE_TIME.fullmatch(text)
+    if relative is None:
+        return None
+    seconds = int(relative["count"] or 0) * SECONDS_OF_UNIT.get(relative["unit"], 0)
+    return microseconds(datetime.now(UTC)) + seconds * 1_000_000
+
+
+def block_time(text: str, time_us: int) -> int:
+    """Returns the time by which to look up a block.
+
+    Commands print times to the millisecond, and a block's printed time must mean that block.
+    """
+    return time_us + 999 if _MILLISECONDS.search(text) else time_us

@@ -1,0 +1,313 @@
+"""Compares verified proofs with the mirror's tables, and raises PROOF_DIFFERS where they disagree.
+
+A valid proof beside a wrong table would be worse than no proof: the page would say one thing, and
+call another thing proven. Whoever has the database's password can change the tables.
+"""
+
+import logging
+import math
+from collections.abc import Collection, Sequence
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Row, func, select
+
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.wire import from_message
+from twinledger.ledger.canonical import CanonicalValue, encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Receipt
+from twinledger.ledger.transaction import author_names
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.reading import chain, twins
+from twinledger.mirror.reading.view import View
+from twinledger.proofs import claims
+from twinledger.proofs.checking.totals import totals_in
+from twinledger.queries.updates import updates_of
+from twinledger.twins import state_kinds
+from twinledger.twins.range_totals import Totals, combined, of_periods
+from twinledger.twins.records import Action, Origin, Property, Series, TwinRecord
+from twinledger.twins.totals import TotalsKey
+
+_logger: Final = logging.getLogger(__name__)
+_TRANSACTIONS: Final = schema.transactions.c
+_SAMPLES: Final = schema.samples.c
+_CHANGES: Final = schema.changes.c
+_SUM_TOLERANCE: Final = 1e-6
+"""Sums of doubles depend on their order. This part of the largest possible sum is tolerated."""
+
+
+class Leaf(NamedTuple):
+    """A property, relationship or series in a form that can be compared.
+
+    Attributes:
+        value: Its canonical value; that of null for a relationship.
+        origin: The write that made it.
+        span: For a series, the number of its samples, and the times of the first and the last.
+    """
+
+    value: bytes
+    origin: Origin | None
+    span: tuple[int, int, int] | None = None
+
+
+def require_equal(proven: object, stored: object, subject: str) -> None:
+    """Raises PROOF_DIFFERS unless both are equal. Neither is named: one may be hidden."""
+    if proven != stored:
+        error = LedgerError(Code.PROOF_DIFFERS, subject)
+        _logger.error("%s", error)
+        raise error
+
+
+def require_header(block: claims.BlockProof, header: BlockHeader) -> None:
+    """Compares a claim's block with the mirror's."""
+    require_equal(block.header, header.encode(), f"the header of block {header.height}")
+
+
+def require_header_alone(claim: claims.TransactionsClaim, header: BlockHeader) -> None:
+    """Compares the claim of a header, and makes sure that it discloses no transaction."""
+    (block,) = claim.blocks
+    require_header(block.block, header)
+    require_equal(block.transactions, (), f"it has more than the header of block {header.height}")
+
+
+def require_block(header: BlockHeader, rows: Sequence[Row[Any]], claim: claims.BlockClaim) -> None:
+    """Compares a whole block with its rows of `transactions`."""
+    require_header(claim.block, header)
+    require_equal(len(claim.transactions), len(rows), f"the size of block {header.height}")
+    for signed, receipt, row in zip(claim.transactions, claim.receipts, rows, strict=True):
+        _require_transaction(signed, receipt, row)
+
+
+def require_outcome(header: BlockHeader, row: Row[Any], claim: claims.TransactionClaim) -> None:
+    """Compares a transaction with its row."""
+    require_header(claim.block, header)
+    _require_transaction(claim.transaction, claim.receipt, row)
+
+
+def _require_transaction(signed: bytes, raw_receipt: bytes, row: Row[Any]) -> None:
+    subject = f"transaction {row.transaction_index} of block {row.height}"
+    receipt = Receipt.decode(raw_receipt)
+    stored = (row.signed, row.receipt, row.outcome)
+    require_equal((signed, raw_receipt, receipt.outcome), stored, subject)
+    if receipt.consumed:  # otherwise the bytes may be anything
+        proven = (receipt.transaction_id.hex(), " ".join(author_names(signed)))
+        require_equal(proven, (row.transaction_id, row.authors), subject)
+
+
+def transactions_of(view: View, height: int) -> Sequence[Row[Any]]:
+    """Returns a block's rows of `transactions`, in order."""
+    query = select(schema.transactions).where(_TRANSACTIONS.height == height)
+    return view.rows(query.order_by(_TRANSACTIONS.transaction_index))
+
+
+# Single values.
+
+
+def proven_leaf(twin_id: str, leaf: claims.DisclosedLeaf) -> Leaf:
+    """Returns a proof's leaf in the form that can be compared."""
+    content = state_kinds.twin_content(twin_id, [(leaf.key, leaf.record)])
+    (part,) = (each for parts in content.values() for each in parts)
+    if isinstance(part, Series):
+        return Leaf(encode(part.value), part.origin, (part.count, part.earliest_us, part.latest_us))
+    return Leaf(encode(part.value if isinstance(part, Property) else None), part.origin)
+
+
+def current_leaf(view: View, twin_id: str, key: str) -> Leaf | None:
+    """Returns what the state tables have at a key of a twin."""
+    section, _, path = key.partition("/")
+    kind = state_kinds.twin_leaf_kind(key.encode(), Code.BAD_REQUEST)
+    if kind is state_kinds.RELATIONSHIP:
+        name, _, target_id = path.partition("/")
+        query = select(schema.relationships).filter_by(
+            source_id=twin_id, name=name, target_id=target_id
+        )
+    elif kind is state_kinds.SERIES:
+        query = select(schema.series).filter_by(twin_id=twin_id, name=path)
+    else:
+        query = select(schema.properties).filter_by(twin_id=twin_id, section=section, path=path)
+    row = view.row(query)
+    if row is None:
+        return None
+    if kind is state_kinds.RELATIONSHIP:
+        return Leaf(encode(None), values.origin_of(row))
+    count = row._mapping.get("count")  # noqa: SLF001 - public; `row.count` is a tuple's method
+    span = None if count is None else (count, row.earliest_us, row.latest_us)
+    return Leaf(encode(_value_in(row, key)), values.origin_of(row), span)
+
+
+def changed_leaf(change: Row[Any]) -> Leaf | None:
+    """Returns what a row of `changes` says; raises PRUNED if the mirror does not know the value."""
+    if change.removed:
+        return None
+    if change.key.encode().startswith(state_kinds.RELATIONSHIP.prefix):
+        return Leaf(encode(None), values.origin_of(change))
+    if change.json is None:
+        raise LedgerError(Code.PRUNED, "the mirror lacks the blocks from which that value follows")
+    return Leaf(encode(_value_in(change, change.key)), values.origin_of(change))
+
+
+def require_sample(row: Row[Any], series: Leaf) -> None:
+    """Compares the last row of `samples` with its series."""
+    stored = encode(values.sample_of(row.number, row.json))
+    require_equal(series.value, stored, f"the last sample of {row.series} of {row.twin_id}")
+
+
+def _value_in(row: Row[Any], key: str) -> CanonicalValue:
+    """Returns a row's value, after making sure that filters and charts see the same one."""
+    value = values.value_of(row.json)
+    require_equal(tuple(values.columns(value)), (row.type, row.number, row.text, row.json), key)
+    return value
+
+
+def version_of(view: View, twin_id: str, key: str) -> int | None:
+    """Returns the version that wrote a key's current value; None if the mirror does not know."""
+    if key.encode().startswith(state_kinds.SERIES.prefix):
+        samples = select(_SAMPLES.version).filter_by(twin_id=twin_id, series=key.partition("/")[2])
+        last = view.row(samples.order_by(_SAMPLES.time_us.desc(), _SAMPLES.version.desc()).limit(1))
+        return None if last is None else last.version
+    changes = select(schema.changes).filter_by(twin_id=twin_id, key=key)
+    last = view.row(changes.order_by(_CHANGES.version.desc()).limit(1))
+    return None if last is None or last.copied_at_height is not None else last.version
+
+
+# Updates.
+
+
+def update_row(view: View, twin_id: str, version: int) -> Row[Any] | None:
+    """Returns an update's transaction with `twin_id`, `version` and `update_authors`, or None."""
+    updates = schema.updates.c
+    return view.row(
+        select(schema.transactions, updates.twin_id, updates.version)
+        .add_columns(updates.authors.label("update_authors"))
+        .where(updates.twin_id == twin_id, updates.version == version)
+        .where(updates.height == _TRANSACTIONS.height)
+        .where(updates.transaction_index == _TRANSACTIONS.transaction_index)
+    )
+
+
+def signed_update(view: View, row: Row[Any]) -> TwinUpdate:
+    """Returns the update of an `update_row` from the bytes that a proof will vouch for."""
+    header, subject = chain.block(view, row.height).header, f"{row.twin_id}, version {row.version}"
+    messages = [
+        update
+        for update in updates_of(header, [row.signed], [row.receipt])
+        if (update.twin_id, update.version) == (row.twin_id, row.version)
+    ]
+    authors = [" ".join(update.origin.authors) for update in messages]
+    require_equal(authors, [row.update_authors], subject)
+    messages[0].origin.cursor.index = row.transaction_index
+    return TwinUpdate.from_message(messages[0])
+
+
+def incremented(update: TwinUpdate) -> set[str]:
+    """Returns the keys to which an update adds an amount."""
+    return {f"{c.section}/{c.path}" for c in update.changes if c.action is Action.INCREMENT}
+
+
+def require_derived(view: View, update: TwinUpdate) -> None:
+    """Compares an update with the rows of `changes` and `samples` that were derived from it."""
+    subject = f"{update.twin_id}, version {update.version}"
+    for key, change in {f"{c.section}/{c.path}": c for c in update.changes}.items():
+        query = select(schema.changes).filter_by(
+            twin_id=update.twin_id, key=key, version=update.version
+        )
+        row = view.row(query)
+        if change.action is Action.SET:
+            agrees = row is not None and row.json and _same(change.value, _value_in(row, key))
+            require_equal((bool(agrees), update.origin), (True, row and values.origin_of(row)), key)
+    recorded: dict[str, list[tuple[int, CanonicalValue]]] = {}
+    for batch in update.operation.record.batches:
+        column = [*batch.doubles, *batch.ints, *map(from_message, batch.values)]
+        recorded.setdefault(batch.series, []).extend(zip(batch.times_us, column, strict=True))
+    for series, samples in recorded.items():
+        samples.sort(key=lambda sample: sample[0])
+        rows = view.rows(
+            select(schema.samples)
+            .filter_by(twin_id=update.twin_id, series=series, version=update.version)
+            .where(_SAMPLES.time_us.between(samples[0][0], samples[-1][0]))
+            .order_by(_SAMPLES.time_us, _SAMPLES.position)
+        )
+        stored = [(row.time_us, values.sample_of(row.number, row.json)) for row in rows]
+        agrees = len(stored) == len(samples) and all(
+            one[0] == other[0] and _same(one[1], other[1])
+            for one, other in zip(samples, stored, strict=True)
+        )
+        require_equal(True, agrees, f"the samples of {series} in {subject}")
+
+
+def _same(signed: CanonicalValue, stored: CanonicalValue) -> bool:
+    """Returns whether a stored value is the signed one. The ledger may make an int a double."""
+    return signed == stored and isinstance(signed, bool) == isinstance(stored, bool)
+
+
+# Totals.
+
+
+def stored_totals(view: View, keys: Sequence[TotalsKey]) -> list[Totals]:
+    """Returns the totals of periods, after comparing them with `totals` and `samples`."""
+    periods = of_periods(keys, view.state.get)
+    (twin_id, series, _), whole, table = keys[0], combined(periods), schema.totals.c
+    subject = f"the totals of {series} of {twin_id}"
+    in_range = (table.from_us >= whole.from_us, table.from_us < whole.to_us)
+    hours = select(
+        *(func.sum(table[name]) for name in ("count", "numbers", "sum")),
+        func.min(table.min),
+        func.max(table.max),
+    ).where(table.twin_id == twin_id, table.series == series, table.period == "hour", *in_range)
+    _require_figures(whole, view.rows(hours)[0], subject)
+    if view.history_from <= 1:  # otherwise samples are missing, and that is no fault
+        number = _SAMPLES.number
+        samples = (
+            select(func.count(), *(f(number) for f in (func.count, func.sum, func.min, func.max)))
+            .where(_SAMPLES.twin_id == twin_id, _SAMPLES.series == series)
+            .where(_SAMPLES.time_us >= whole.from_us, _SAMPLES.time_us < whole.to_us)
+        )
+        _require_figures(whole, view.rows(samples)[0], subject)
+    return periods
+
+
+def _require_figures(totals: Totals, row: Sequence[Any], subject: str) -> None:
+    count, numbers, total, least, greatest = row
+    largest = max(abs(totals.min or 0), abs(totals.max or 0)) * totals.numbers
+    adds_up = math.isclose(total or 0, totals.sum, abs_tol=largest * _SUM_TOLERANCE)
+    extremes = [None if each is None else float(each) for each in (totals.min, totals.max)]
+    stored = (count or 0, numbers or 0, least, greatest, adds_up)
+    require_equal((totals.count, totals.numbers, *extremes, True), stored, subject)
+
+
+def require_totals(claim: claims.StateClaim, periods: Sequence[Totals]) -> None:
+    """Compares a claim of totals with `stored_totals`."""
+    proven = totals_in(claim)
+    require_equal(proven and proven.periods, list(periods), "the totals of the series")
+
+
+# Whole twins.
+
+
+def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -> None:
+    """Compares a twin's record, and its leaves at the readable `keys`, with `twins.get`."""
+    record = TwinRecord.decode(TwinId(claim.id), claim.twin.record)
+    twin = twins.get(view, claim.id)
+    require_equal(
+        (record.model, record.owner, record.version, record.retired, record.successor_id),
+        (twin.model, twin.owner, twin.version, twin.retired, twin.successor),
+        f"the record of {claim.id}",
+    )
+    stored = {each.key: Leaf(encode(each.value), each.origin) for each in twin.properties}
+    for link in twin.outgoing:
+        stored[f"relationship/{link.name}/{link.target_id}"] = Leaf(encode(None), link.origin)
+    for series in twin.series:
+        span = (series.count, series.earliest_us, series.last.time_us)
+        stored[series.last.key] = Leaf(encode(series.last.value), None, span)
+    proven = {
+        leaf.key.decode(): proven_leaf(claim.id, leaf)
+        for leaf in claim.leaves
+        if leaf.key in keys and not leaf.key.startswith(state_kinds.COMMAND.prefix)
+    }
+    # A series' record names its last write, but the mirror names the write of its last sample.
+    proven = {
+        key: leaf._replace(origin=None) if leaf.span else leaf for key, leaf in proven.items()
+    }
+    require_equal(proven, stored, f"the values of {claim.id}")

@@ -1,0 +1,388 @@
+"""Fetches proofs from the node, for an identity that may read less than the mirror.
+
+The mirror has no Merkle trees, so its node builds every proof, which the SDK then verifies.
+The node would prove anything to the mirror. So each proof passes two more checks here:
+
+* `proofs.visibility`, the node's own rules, decides whether the asking identity may have it.
+* `comparing` makes sure that it proves what the mirror's tables say.
+
+Every function raises these errors besides those of `Mirror.ask`: ACCESS_DENIED; PRUNED if the node
+no longer has what the proof needs; CONNECTION_LOST while the node is silent; OVERLOADED;
+PROOF_DIFFERS, or another code that begins with PROOF_, if the proof or the tables are wrong.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final, TypeVar
+
+from sqlalchemy import Row, select
+
+from twinledger.client import proofs
+from twinledger.client.proofs import Proof, Question
+from twinledger.consortium.members import load_consortium
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.catalogue import CATALOGUE, entry
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import chain, comparing
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.claims import PartsClaim, PropertyClaim, StateClaim, TwinClaim
+from twinledger.proofs.visibility import MAX_ASKED, ProofVisibility
+from twinledger.queries.updates import updates_of
+from twinledger.twins import state_kinds
+from twinledger.twins.range_totals import covering_keys
+from twinledger.v1.twin_service_pb2 import TwinUpdate
+
+Answer = TypeVar("Answer")
+
+FETCHING_S: Final = 10.0
+_RATE_SHARE: Final = 0.1
+"""The part of the mirror's rate limit at the node that proofs get; transactions get as much. Each
+takes up to four calls, so following always keeps a fifth."""
+_TRANSACTIONS: Final = schema.transactions.c
+_CHANGES: Final = schema.changes.c
+
+
+@dataclass(frozen=True, slots=True)
+class _Attempt:
+    """A question that the identity may ask, and the check of its verified claim."""
+
+    question: Question
+    check: Callable[[Any], None]
+
+
+def node_calls_per_second(view: View) -> float:
+    """Returns how many proofs, or transactions, all visitors together may ask of the node."""
+    return load_consortium(view.state).limits.max_requests_per_s * _RATE_SHARE
+
+
+async def prove_value(
+    mirror: Mirror,
+    identity: str,
+    twin_id: str,
+    key: str,
+    version: int | None = None,
+    *,
+    time_us: int | None = None,
+) -> Proof:
+    """Returns the proof of a value: of the state if it is current, else of its transaction.
+
+    Args:
+        mirror: The mirror.
+        identity: The identity that asks.
+        twin_id: The twin.
+        key: ``reported/PATH``, ``desired/PATH``, ``relationship/NAME/TARGET`` or
+            ``telemetry/SERIES``.
+        version: The twin's version that wrote the value. None proves the current one, or that there
+            is none.
+        time_us: For a series, the time of the sample. Without it, an update that recorded several
+            is proven with all of them.
+    """
+    return await _prove(mirror, identity, _value, twin_id, key, version, time_us)
+
+
+async def prove_update(mirror: Mirror, identity: str, twin_id: str, version: int) -> Proof:
+    """Returns the proof of the transaction that gave a twin a version."""
+    return await _prove(mirror, identity, _update, twin_id, version)
+
+
+async def prove_totals(
+    mirror: Mirror,
+    identity: str,
+    twin_id: str,
+    series: str,
+    from_us: int,
+    to_us: int,
+    *,
+    hourly: bool = False,
+) -> Proof:
+    """Returns the proof of a series' totals from one full hour until before another."""
+    return await _prove(mirror, identity, _totals, twin_id, series, from_us, to_us, hourly)
+
+
+async def prove_transaction(mirror: Mirror, identity: str, transaction_id: bytes) -> Proof:
+    """Returns the proof of a transaction and its outcome, or raises TRANSACTION_NOT_FOUND."""
+    return await _prove(mirror, identity, _transaction, transaction_id)
+
+
+async def prove_block(mirror: Mirror, identity: str, height: int) -> Proof:
+    """Returns the proof of a block: whole for admins and auditors, and its header for others."""
+    return await _prove(mirror, identity, _block, height)
+
+
+async def prove_record(
+    mirror: Mirror, identity: str, key: bytes, question: Callable[[View], Answer]
+) -> tuple[Answer, Proof]:
+    """Returns the answer to a question about one record of the state, and that record's proof."""
+
+    def prepare(view: View) -> tuple[Answer, _Attempt, float]:
+        return question(view), _record(view, key), node_calls_per_second(view)
+
+    answer, attempt, rate = await mirror.ask(identity, prepare)
+    return answer, await _first(mirror, identity, [attempt], rate)
+
+
+async def prove_twin(
+    mirror: Mirror, identity: str, twin_id: str, height: int | None = None
+) -> Proof:
+    """Returns the proof of a whole twin, or of those parts that the identity may read."""
+
+    def prepare(view: View) -> tuple[int, float]:
+        view.twin(twin_id)
+        return view.height, node_calls_per_second(view)
+
+    height, rate = await mirror.ask(identity, prepare, at=height)
+    whole = await _fetch(mirror, identity, proofs.twin(twin_id, at=height), rate)
+    parts = await mirror.ask(identity, _readable_parts, whole.proven.disclosed, at=height)
+    return whole if parts is None else await _first(mirror, identity, [parts], rate)
+
+
+async def _prove(
+    mirror: Mirror, identity: str, plan: Callable[..., Sequence[_Attempt]], *args: Any
+) -> Proof:
+    attempts, rate = await mirror.ask(
+        identity, lambda view: (plan(view, *args), node_calls_per_second(view))
+    )
+    return await _first(mirror, identity, attempts, rate)
+
+
+async def _first(mirror: Mirror, identity: str, attempts: Sequence[_Attempt], rate: float) -> Proof:
+    """Returns the checked proof of the first attempt that the node has not pruned."""
+    for attempt in attempts:
+        try:
+            proof = await _fetch(mirror, identity, attempt.question, rate)
+        except LedgerError as error:
+            if error.code is not Code.PRUNED or attempt is attempts[-1]:
+                raise
+        else:
+            attempt.check(proof.proven.disclosed)
+            return proof
+    raise LedgerError(Code.PRUNED, "the mirror lacks the block in which it was written")
+
+
+async def _fetch(mirror: Mirror, identity: str, question: Question, rate: float) -> Proof:
+    with await mirror.proofs.take(identity, rate):
+        try:
+            return await mirror.follower.ledger.prove(question, timeout_seconds=FETCHING_S)
+        except LedgerError as error:
+            if error.code is Code.TRANSACTION_NOT_FOUND:  # the mirror has it, so it did exist
+                raise LedgerError(Code.PRUNED, "only the mirror has that transaction") from error
+            if CATALOGUE[error.code].status in (entry.UNKNOWN_CALLER, entry.DENIED):
+                detail = f"the node refuses the mirror, not you: {error.summary}"
+                raise LedgerError(Code.CONNECTION_LOST, detail) from error
+            raise
+
+
+def _rights(view: View) -> ProofVisibility:
+    def updates_in(height: int) -> Iterator[TwinUpdate]:
+        rows = comparing.transactions_of(view, height)
+        header = chain.block(view, height).header
+        return updates_of(header, [row.signed for row in rows], [row.receipt for row in rows])
+
+    return ProofVisibility(view.visibility, updates_in)
+
+
+def _value(
+    view: View, twin_id: str, key: str, version: int | None, time_us: int | None
+) -> list[_Attempt]:
+    twin, rights = view.twin(twin_id), _rights(view)
+    kind = state_kinds.twin_leaf_kind(key.encode("ascii", "replace"), Code.BAD_REQUEST)
+    if kind is state_kinds.COMMAND:
+        raise LedgerError(Code.BAD_REQUEST, "a command is proven by its update")
+    kind.check_name(key.partition("/")[2])
+    rights.require_leaf(twin.twin_id, key.encode())
+    if version is None:
+        current = comparing.current_leaf(view, twin_id, key)
+        attempts = [_leaf(view, rights, twin_id, key, view.height, current)]
+        written = None if current is None else comparing.version_of(view, twin_id, key)
+        return attempts + ([] if written is None else _if_permitted(view, twin_id, written))
+    _require_version(twin.twin_id, version, twin.version)
+    if kind is state_kinds.SERIES:
+        return _sample(view, twin_id, key, version, time_us)
+    return _written(view, twin_id, key, version)
+
+
+def _written(view: View, twin_id: str, key: str, version: int) -> list[_Attempt]:
+    """Returns the attempts to prove what a property or relationship was at a version."""
+    changes = select(schema.changes).where(_CHANGES.twin_id == twin_id, _CHANGES.key == key)
+    change = view.row(
+        changes.where(_CHANGES.version <= version).order_by(_CHANGES.version.desc()).limit(1)
+    )
+    if change is None:
+        raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{key} of {twin_id} at version {version}")
+    later = view.row(changes.where(_CHANGES.version > version).order_by(_CHANGES.version).limit(1))
+    rights, leaf = _rights(view), comparing.changed_leaf(change)
+    is_copied = change.copied_at_height is not None  # its own update is in a missing block
+    signed = [] if is_copied else _if_permitted(view, twin_id, change.version)
+    if later is None:
+        comparing.require_equal(leaf, comparing.current_leaf(view, twin_id, key), key)
+        return [_leaf(view, rights, twin_id, key, view.height, leaf), *signed]
+    if is_copied:
+        return [_leaf(view, rights, twin_id, key, change.copied_at_height, leaf)]
+    if later.height == change.height:  # no block ended with this value
+        return signed or _update(view, twin_id, change.version)
+    state = [_leaf(view, rights, twin_id, key, change.height, leaf)]
+    # A transaction has only the amount of an increment, so the state is the better proof of one.
+    return state + signed if _adds(view, twin_id, change.version, key) else signed + state
+
+
+def _adds(view: View, twin_id: str, version: int, key: str) -> bool:
+    row = comparing.update_row(view, twin_id, version)
+    return row is not None and key in comparing.incremented(comparing.signed_update(view, row))
+
+
+def _sample(
+    view: View, twin_id: str, key: str, version: int, time_us: int | None
+) -> list[_Attempt]:
+    """Returns the attempts to prove a sample that a version recorded."""
+    table, series = schema.samples.c, key.partition("/")[2]
+    query = select(schema.samples).filter_by(twin_id=twin_id, series=series, version=version)
+    if time_us is not None:
+        query = query.where(table.time_us == max(-1, min(time_us, INT_MAX)))
+    rows = view.rows(query.order_by(table.time_us.desc()).limit(2))
+    if not rows:
+        detail = f"version {version} of {twin_id} recorded no such sample of {series}"
+        raise LedgerError(Code.PROPERTY_NOT_FOUND, detail)
+    leaf = comparing.current_leaf(view, twin_id, key)
+    is_newest = len(rows) == 1 and version == comparing.version_of(view, twin_id, key)
+    if not (is_newest and leaf and leaf.span and leaf.span[-1] == rows[0].time_us):
+        return _update(view, twin_id, version)
+    comparing.require_sample(rows[0], leaf)
+    state = _leaf(view, _rights(view), twin_id, key, view.height, leaf)
+    return [state, *_if_permitted(view, twin_id, version)]
+
+
+def _leaf(
+    view: View,
+    rights: ProofVisibility,
+    twin_id: str,
+    key: str,
+    height: int,
+    expected: comparing.Leaf | None,
+) -> _Attempt:
+    header = chain.block(view, height).header
+
+    def check(claim: PropertyClaim) -> None:
+        rights.require_no_neighbour(claim)
+        comparing.require_header(claim.twin.block, header)
+        proven = None if claim.leaf is None else comparing.proven_leaf(twin_id, claim.leaf)
+        comparing.require_equal(proven, expected, f"{key} of {twin_id}")
+
+    return _Attempt(proofs.twin_property(twin_id, key, at=height), check)
+
+
+def _update(view: View, twin_id: str, version: int) -> list[_Attempt]:
+    twin = view.twin(twin_id)
+    _require_version(twin.twin_id, version, twin.version)
+    if attempts := _if_permitted(view, twin_id, version):
+        return attempts
+    if comparing.update_row(view, twin_id, version) is None:
+        return []
+    raise _partly_hidden()
+
+
+def _if_permitted(view: View, twin_id: str, version: int) -> list[_Attempt]:
+    """Returns the attempt to prove an update; none if its transaction is missing or hidden."""
+    row = comparing.update_row(view, twin_id, version)
+    if row is None or not _rights(view).proves_outcome(
+        row.height, row.transaction_index, row.signed
+    ):
+        return []
+    comparing.require_derived(view, comparing.signed_update(view, row))
+    return [_outcome(view, row)]
+
+
+def _transaction(view: View, transaction_id: bytes) -> list[_Attempt]:
+    row = view.row(
+        select(schema.transactions).where(_TRANSACTIONS.transaction_id == transaction_id.hex())
+    )
+    if row is None or not _rights(view).proves_outcome(
+        row.height, row.transaction_index, row.signed
+    ):
+        chain.transaction(view, transaction_id)  # raises unless the identity knows of it
+        raise _partly_hidden()
+    return [_outcome(view, row)]
+
+
+def _outcome(view: View, row: Row[Any]) -> _Attempt:
+    header = chain.block(view, row.height).header
+    question = proofs.transaction(bytes.fromhex(row.transaction_id))
+    return _Attempt(question, partial(comparing.require_outcome, header, row))
+
+
+def _block(view: View, height: int) -> list[_Attempt]:
+    block = chain.block(view, height)
+    header_alone = _Attempt(
+        proofs.block_transactions(height),
+        lambda claim: comparing.require_header_alone(claim, block.header),
+    )
+    if block.transactions is None:  # hidden from the identity, or missing in the mirror
+        return [header_alone]
+    _rights(view).require_whole()
+    rows = comparing.transactions_of(view, height)
+    return [_Attempt(proofs.block(height), partial(comparing.require_block, block.header, rows))]
+
+
+def _totals(
+    view: View, twin_id: str, series: str, from_us: int, to_us: int, hourly: bool
+) -> list[_Attempt]:
+    view.twin(twin_id)
+    keys, rights = covering_keys(twin_id, series, from_us, to_us, hourly=hourly), _rights(view)
+    for key in keys:
+        rights.require_state(key.encode())
+    header, periods = chain.block(view, view.height).header, comparing.stored_totals(view, keys)
+
+    def check(claim: StateClaim) -> None:
+        rights.require_no_neighbour(claim)
+        comparing.require_header(claim.block, header)
+        comparing.require_totals(claim, periods)
+
+    return [_Attempt(proofs.state([key.encode() for key in keys], at=view.height), check)]
+
+
+def _record(view: View, key: bytes) -> _Attempt:
+    rights, header = _rights(view), chain.block(view, view.height).header
+    rights.require_state(key)
+    stored = view.state.get(key)
+
+    def check(claim: StateClaim) -> None:
+        rights.require_no_neighbour(claim)
+        comparing.require_header(claim.block, header)
+        comparing.require_equal(claim.values[0].value, stored, f"the record {key.decode()}")
+
+    return _Attempt(proofs.state([key], at=view.height), check)
+
+
+def _readable_parts(view: View, claim: TwinClaim) -> _Attempt | None:
+    """Checks a whole twin's claim; returns the attempt at a smaller one if parts are hidden."""
+    keys = [leaf.key for leaf in claim.leaves]
+    readable = set(_rights(view).readable_keys(view.twin(claim.id).twin_id, keys))
+    header = chain.block(view, view.height).header
+    comparing.require_header(claim.twin.block, header)
+    comparing.require_twin(view, claim, readable)
+    if len(readable) == len(keys):
+        return None
+    if len(readable) >= MAX_ASKED:
+        detail = f"a proof of parts has fewer than {MAX_ASKED:,}; prove single values"
+        raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
+
+    def check(parts: PartsClaim) -> None:
+        comparing.require_header(parts.block, header)
+        proven = {each.leaf.key for twin in parts.twins for each in twin.leaves}
+        comparing.require_equal((len(parts.twins), proven), (1, readable), f"parts of {claim.id}")
+
+    wanted = {claim.id: [key.decode() for key in readable]}
+    return _Attempt(proofs.parts(wanted, at=view.height), check)
+
+
+def _require_version(twin_id: TwinId, version: int, newest: int) -> None:
+    if not 1 <= version <= newest:
+        raise LedgerError(Code.UPDATE_NOT_FOUND, f"{twin_id} has the versions 1 to {newest}")
+
+
+def _partly_hidden() -> LedgerError:
+    detail = "its proof would disclose a whole transaction, parts of which are hidden from you"
+    return LedgerError(Code.ACCESS_DENIED, detail)
