@@ -1,11 +1,14 @@
 """A short chain with something of everything, and the means to store and compare it."""
 
+import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
 
+import psycopg
+import pytest
 from sqlalchemy import select
 
 from tests.unit.execution.chain import MAKER, SECOND_US, START_US, UTILITY, Chain, key_proof, signer
@@ -16,6 +19,7 @@ from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.consortium.governance.plan import ground_of
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.blocks import CertifiedBlock
@@ -116,6 +120,24 @@ def pruned(*blocks: CertifiedBlock) -> list[CertifiedBlock]:
 def opened(url: str) -> Iterator[tuple[Database, Writer]]:
     with closing(Database.open(url)) as database, closing(Writer(database, story().chain_id)) as w:
         yield database, w
+
+
+@contextmanager
+def refused(code: Code) -> Iterator[pytest.ExceptionInfo[LedgerError]]:
+    with pytest.raises(LedgerError) as caught:
+        yield caught
+    assert caught.value.code is code, caught.value
+
+
+def execute(url: str, statement: str, **values: bytes) -> int:
+    """Runs a statement beside the mirror, as anybody with the password could. Counts its rows."""
+    if url.startswith("sqlite"):
+        with closing(sqlite3.connect(url.removeprefix("sqlite:///"))) as connection, connection:
+            return connection.execute(statement, values).rowcount
+    for name in values:
+        statement = statement.replace(f":{name}", f"%({name})s")
+    with psycopg.connect(url) as server:
+        return server.execute(statement, values or None).rowcount
 
 
 def content(database: Database) -> dict[str, list[tuple[Any, ...]]]:

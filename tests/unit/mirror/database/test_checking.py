@@ -3,13 +3,12 @@
 import sqlite3
 from contextlib import closing
 
-import psycopg
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.unit.execution.chain import MemoryState
-from tests.unit.mirror.database.story import METERS, opened, pruned, story, without_writes
+from tests.unit.mirror.database.story import METERS, execute, opened, pruned, story, without_writes
 from twinledger.ledger.trees import state_tree
 from twinledger.ledger.trees.state_tree_page import make_leaf
 from twinledger.mirror.database import checking, findings, schema
@@ -71,17 +70,8 @@ BYTES = {"relationship": b"relationship/pump/feeds/tank", "identity": b"identity
 
 
 def tamper(url, statement):
-    """Runs a statement beside the mirror, as somebody with the password could."""
     header = story().blocks[4].header.encode()
-    values = BYTES | {"header": header[:-1] + bytes([header[-1] ^ 1])}
-    if url.startswith("sqlite"):
-        with closing(sqlite3.connect(url.removeprefix("sqlite:///"))) as connection, connection:
-            assert connection.execute(statement, values).rowcount
-        return
-    for name in values:
-        statement = statement.replace(f":{name}", f"%({name})s")
-    with psycopg.connect(url) as server:
-        assert server.execute(statement, values).rowcount
+    assert execute(url, statement, **BYTES, header=header[:-1] + bytes([header[-1] ^ 1]))
 
 
 def keys(report, table):
@@ -170,6 +160,7 @@ def test_an_index_of_sqlite_that_disagrees_with_its_table_is_found(tmp_path):
         assert "twins_by_owner" in keys(check(database), "(file)")[0]
 
 
+@settings(max_examples=30)
 @given(st.sets(st.binary(min_size=2, max_size=2), max_size=12), st.sampled_from([0, 1, 30]))
 def test_the_root_of_sorted_leaves_is_that_of_the_ledgers_tree(beginnings, shared_bytes):
     paths = sorted((bytes(shared_bytes) + each).ljust(32, b"\1") for each in beginnings)

@@ -1,6 +1,5 @@
 """Blocks and states go into the tables whole, in order, and the same by every route."""
 
-from contextlib import contextmanager
 from dataclasses import replace
 
 import pytest
@@ -12,6 +11,7 @@ from tests.unit.mirror.database.story import (
     TANK,
     content,
     pruned,
+    refused,
     rows,
     story,
     values,
@@ -22,13 +22,6 @@ from twinledger.mirror.database import state, writing
 from twinledger.mirror.database.blocks import Body
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.state import StoredState
-
-
-@contextmanager
-def refused(code):
-    with pytest.raises(LedgerError) as caught:
-        yield
-    assert caught.value.code is code, caught.value
 
 
 def test_the_state_tables_show_the_newest_state_in_plain_columns(filled):
