@@ -81,6 +81,7 @@ class Chain:
         path: Path,
         *,
         kept_heights: int = 16,
+        kept_changes_bytes: int = KEPT_CHANGES_BYTES,
         lifetime_us: int = 3_600 * BLOCK_US,
         members: Sequence[Member] = (),
     ) -> "Chain":
@@ -92,7 +93,7 @@ class Chain:
         for one in members:
             genesis = genesis.signed_by(admin_of(one.name))
         DataFolder.create(path, genesis.raw, NODE, reserve_bytes=1 << 20)
-        chain = cls.open(path, kept_heights=kept_heights)
+        chain = cls.open(path, kept_heights=kept_heights, kept_changes_bytes=kept_changes_bytes)
         chain.begin()
         return chain
 

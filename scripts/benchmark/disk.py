@@ -5,7 +5,7 @@
 It executes signed readings of 200 sensors directly into a folder's stores, without a cluster, and
 measures how much the compacted stores and a snapshot grow: with all blocks kept, and with old
 blocks pruned. What does not grow with time (the state, its recent heights) is left out by measuring
-between two points of one chain.
+between two points of one chain, and by keeping no changed records for mirrors.
 """
 
 import random
@@ -67,7 +67,9 @@ def folder_bytes(fill: Callable[[Chain], None], pruned: bool) -> int:
     """Returns the size of a compacted data folder whose blocks a function appends."""
     with tempfile.TemporaryDirectory() as directory:
         folder = Path(directory) / "data"
-        chain = Chain.create(folder, kept_heights=KEPT_HEIGHTS, lifetime_us=LIFETIME_US)
+        chain = Chain.create(
+            folder, kept_heights=KEPT_HEIGHTS, kept_changes_bytes=0, lifetime_us=LIFETIME_US
+        )
         try:
             fill(chain)
             _take_snapshot(chain, pruned)

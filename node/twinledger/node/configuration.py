@@ -50,7 +50,6 @@ class ConnectionsSection(_Section):
 
     clients: int = Field(default=4_096, ge=16)
     peers: int = Field(default=1_024, ge=16)
-    tiles: int = Field(default=256, ge=16)
     address_percent: int = Field(default=50, ge=1, le=100)
     """The largest share of a nearly full port that one address may keep."""
 
@@ -104,12 +103,6 @@ class HeadsSection(_Section):
     sign_again_s: float = Field(default=10.0, ge=0.1, le=3600)
 
 
-class TilesSection(_Section):
-    """The history tree over HTTP, for transparency-log clients; off without an address."""
-
-    listen: Address | None = None
-
-
 class PeersSection(RootModel[dict[str, Address]]):
     """Addresses of other nodes, by node id, that override those on the ledger (as behind a NAT)."""
 
@@ -134,7 +127,6 @@ class Configuration(_Section):
     storage: StorageSection = StorageSection()
     consensus: ConsensusSection = ConsensusSection()
     heads: HeadsSection = HeadsSection()
-    tiles: TilesSection = TilesSection()
     peers: PeersSection = PeersSection()
     log: LogSection = LogSection()
 

@@ -56,7 +56,7 @@ def shares_of(wanted: ConnectionsSection) -> ConnectionsSection:
     if room < _LEAST:
         detail = f"only {limit} files may be open, and a node needs {_LEAST_LIMIT} (ulimit -n)"
         raise LedgerError(Code.CONFIG_INVALID, detail)
-    ports = {"clients": wanted.clients, "peers": wanted.peers, "tiles": wanted.tiles}
+    ports = {"clients": wanted.clients, "peers": wanted.peers}
     total = sum(ports.values())
     if total <= room:
         return wanted

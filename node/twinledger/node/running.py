@@ -1,13 +1,12 @@
 """A running node: its start, its tasks, and its shutdown."""
 
 import asyncio
-import importlib
 import itertools
 import logging
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, Final, Self
+from typing import Final, Self
 
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
@@ -20,7 +19,6 @@ from twinledger.node.configuration import Configuration
 from twinledger.node.keys_in_use import KeysLeft
 from twinledger.node.resources import Resources
 from twinledger.node.serving import Ports
-from twinledger.node.tiles.answers import Tiles
 from twinledger.storage.disk.failure import OutOfFiles
 from twinledger.storage.folder.data_folder import DataFolder
 
@@ -39,8 +37,6 @@ class RunningNode:
     resources: Resources
     parts: Parts
     ports: Ports
-    tiles: Any = None
-    """The server of the history tree's tiles, if the operator has configured one."""
     _keys_replaced: asyncio.Event = field(default_factory=asyncio.Event)
     _keys_left: KeysLeft = field(init=False)
     _records_were_changed: asyncio.Event = field(default_factory=asyncio.Event)
@@ -72,10 +68,8 @@ class RunningNode:
         try:
             parts = Parts(resources, protocol_versions)
             ports = Ports(resources, parts)
-            node = cls(resources, parts, ports, _tiles(resources, parts, ports))
+            node = cls(resources, parts, ports)
             resources.records.listen(node._records_changed)
-            if node.tiles is not None:
-                node.tiles.open()
             await node.ports.open()
         except BaseException:
             resources.stores.close()
@@ -114,8 +108,6 @@ class RunningNode:
                 group.create_task(self.ports.connections.run(), name="connections"),
                 group.create_task(self.ports.keep_credentials(), name="credentials of ports"),
             ]
-            if self.tiles is not None:
-                tasks.append(group.create_task(self.tiles.run(), name="tiles"))
             switched = parts.snapshot_fetcher.switched
             await _first_of(stop, switched, self._epoch_opened, self._keys_replaced)
             rebuild = switched.is_set() or self._epoch_opened.is_set()
@@ -129,8 +121,6 @@ class RunningNode:
         """Closes the ports, the threads and the stores, in this order."""
         self.parts.feed.close()
         self.parts.watchers.close()
-        if self.tiles is not None:
-            self.tiles.close()
         await self.ports.close()
         self.parts.threads.shutdown()
         self.parts.heads.save()
@@ -213,17 +203,6 @@ class RunningNode:
         self._keys_left.executed(height, previous, self.resources.records.own)
         await self.parts.executed(execution)
         self.ports.executed(execution.writes)
-
-
-def _tiles(resources: Resources, parts: Parts, ports: Ports) -> Any:
-    """Returns the tile server, if one is configured. Only then is its HTTP library imported."""
-    address, records = resources.configuration.tiles.listen, resources.records
-    if address is None:
-        return None
-    module = importlib.import_module("twinledger.node.tiles.server")
-    credentials = None if records.insecure else lambda: records.presentable(resources.held.held)
-    tiles = Tiles(resources.stores.chain, resources.keys.log, lambda: parts.heads.certificate)
-    return module.TileServer(address, tiles, ports.authenticator, credentials, ports.shares.tiles)
 
 
 async def _first_of(*events: asyncio.Event) -> None:

@@ -31,8 +31,8 @@ def test_ports_get_the_wanted_connections_when_the_limit_allows_it(limited):
 def test_under_a_low_limit_each_port_has_a_share_and_a_reserve_is_left(limited, files):
     limited(files)
     shares = shares_of(WANTED)
-    assert shares.clients > shares.peers > shares.tiles > 0
-    assert shares.clients + shares.peers + shares.tiles < files - files // 5 - 100
+    assert shares.clients > shares.peers > 0
+    assert shares.clients + shares.peers < files - files // 5 - 100
 
 
 def test_a_limit_too_low_for_any_node_is_named(limited):

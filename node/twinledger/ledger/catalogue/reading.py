@@ -50,7 +50,7 @@ READING: dict[Code, Entry] = {
         MISSING,
     ),
     Code.TILE_NOT_FOUND: Entry(
-        "The node's public log has no file at that path",
+        "The ledger's public log has no file at that path",
         "Fetch its file `checkpoint` first: it says how large the log is, and so which files"
         " exist.",
         MISSING,

@@ -9,10 +9,8 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-WIDTH: Final = 256
-"""The number of hashes in a full tile."""
-HEIGHT: Final = 8
-"""The number of tree levels between two levels of tiles."""
+from twinledger.mirror.database.subtrees import WIDTH
+
 _PATH: Final = re.compile(
     r"tile/(?P<level>entries|[0-9]|[1-5][0-9]|6[0-3])/"
     # Eighteen digits: more leaves than there can be.
@@ -53,7 +51,7 @@ class Tile:
 
     def within(self, size: int) -> bool:
         """Returns whether a tree of `size` leaves contains the whole tile."""
-        return self.first + self.width <= size >> HEIGHT * (self.level or 0)
+        return self.first + self.width <= size // WIDTH ** (self.level or 0)
 
 
 def number_path(number: int) -> str:

@@ -1,0 +1,51 @@
+"""The hashes of the history tree that tiles hold: of 1, 256, 65,536... consecutive headers.
+
+The hashes of single headers are computed when they are read. The others are stored, one row for
+each 256 of the level below, so that a tile costs 256 rows however long the chain is.
+"""
+
+from typing import Final
+
+from sqlalchemy import Connection, delete, insert, select
+
+from twinledger.ledger.trees.merkle import leaf_hash, node_hash
+from twinledger.mirror.database.schema import blocks, subtrees
+
+WIDTH: Final = 256
+"""The number of hashes that one hash of the next level covers."""
+
+
+def headers(connection: Connection, heights: range) -> list[bytes]:
+    """Returns the headers of consecutive blocks, as they were hashed."""
+    wanted = blocks.c.height.between(heights.start, heights.stop - 1)
+    return list(connection.scalars(select(blocks.c.header).where(wanted).order_by(blocks.c.height)))
+
+
+def hashes(connection: Connection, level: int, numbers: range) -> list[bytes]:
+    """Returns consecutive hashes of a level; level 0 has the leaves."""
+    if level == 0:
+        return [leaf_hash(header) for header in headers(connection, numbers)]
+    row = subtrees.c
+    wanted = row.level == level, row.number.between(numbers.start, numbers.stop - 1)
+    return list(connection.scalars(select(row.hash).where(*wanted).order_by(row.number)))
+
+
+def grow(connection: Connection, previous_size: int, size: int) -> None:
+    """Stores the hashes that became complete when `blocks` grew from one size to another."""
+    level = 1
+    while completed := range(previous_size // WIDTH**level, size // WIDTH**level):
+        for number in completed:
+            below = hashes(connection, level - 1, range(number * WIDTH, (number + 1) * WIDTH))
+            while len(below) > 1:
+                below = list(map(node_hash, below[::2], below[1::2]))
+            connection.execute(insert(subtrees).values(level=level, number=number, hash=below[0]))
+        level += 1
+
+
+def cut(connection: Connection, previous_size: int, size: int) -> None:
+    """Deletes the hashes that cover a block beyond the new size."""
+    level = 1
+    while previous_size // WIDTH**level:
+        beyond = subtrees.c.level == level, subtrees.c.number >= size // WIDTH**level
+        connection.execute(delete(subtrees).where(*beyond))
+        level += 1
