@@ -138,6 +138,7 @@ def test_a_node_answers_the_standard_health_and_reflection_services(devnet):
             "twinledger.v1.LedgerService",
             "twinledger.v1.TwinService",
             "twinledger.v1.ConsortiumService",
+            "twinledger.v1.MirrorService",
             "twinledger.v1.OperatorService",
             "grpc.health.v1.Health",
         } <= names

@@ -120,8 +120,8 @@ class ProofVisibility:
 
     def proves_outcome(self, height: int, index: int, transaction: bytes) -> bool:
         """Returns whether a transaction may be proven: the caller may read it, or is an author."""
-        reader = self.visibility.reader.identity
-        return self.shows_transaction(height, index) or reader in _authors(transaction)
+        reader = self.visibility.reader
+        return self.shows_transaction(height, index) or reader.identity in _authors(transaction)
 
 
 def _authors(raw: bytes) -> Sequence[str]:
