@@ -5,4 +5,5 @@ Read in this order: `schema` and `views` (the tables), `values` (a value in thei
 `blocks` (the input) and `writing`, which derives rows with `state_rows`, `history_rows` and
 `changes`, completes them with `stored_changes`, and stores them with `state_tables` and `bulk`.
 Last `checking` with `findings`; it shares `roots` with the writer.
+`subtrees` keeps the hashes that tiles need.
 """

@@ -284,9 +284,16 @@ samples: Final = _table(
     *_value(),  # a double has only `number`, which is exact
     _required("height", BigInteger),
 )
+subtrees: Final = _table(  # for tiles: the history tree's hash over 256**level headers
+    "subtrees",
+    _key("level", Integer),
+    _key("number", BigInteger),
+    _required("hash", LargeBinary),
+    _required("height", BigInteger),  # of the last of those headers
+)
 
 STATE_TABLES: Final = (
     *(twins, properties, relationships, series, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
 )
-HISTORY_TABLES: Final = (blocks, transactions, updates, changes, samples)
+HISTORY_TABLES: Final = (blocks, transactions, updates, changes, samples, subtrees)

@@ -6,7 +6,7 @@ each 256 of the level below, so that a tile costs 256 rows however long the chai
 
 from typing import Final
 
-from sqlalchemy import Connection, delete, insert, select
+from sqlalchemy import Connection, insert, select
 
 from twinledger.ledger.trees.merkle import leaf_hash, node_hash
 from twinledger.mirror.database.schema import blocks, subtrees
@@ -38,14 +38,6 @@ def grow(connection: Connection, previous_size: int, size: int) -> None:
             below = hashes(connection, level - 1, range(number * WIDTH, (number + 1) * WIDTH))
             while len(below) > 1:
                 below = list(map(node_hash, below[::2], below[1::2]))
-            connection.execute(insert(subtrees).values(level=level, number=number, hash=below[0]))
-        level += 1
-
-
-def cut(connection: Connection, previous_size: int, size: int) -> None:
-    """Deletes the hashes that cover a block beyond the new size."""
-    level = 1
-    while previous_size // WIDTH**level:
-        beyond = subtrees.c.level == level, subtrees.c.number >= size // WIDTH**level
-        connection.execute(delete(subtrees).where(*beyond))
+            height = (number + 1) * WIDTH**level - 1
+            connection.execute(insert(subtrees).values((level, number, below[0], height)))
         level += 1

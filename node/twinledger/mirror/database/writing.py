@@ -15,7 +15,7 @@ from sqlalchemy import Connection, delete, func, insert, select, update
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.database import bulk, schema, state_tables
+from twinledger.mirror.database import bulk, schema, state_tables, subtrees
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.changes import ChangeRows, Writes
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
@@ -267,6 +267,7 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
         else:
             changes.add(updates, block.writes)
     bulk.insert(connection, schema.blocks, history.blocks)
+    subtrees.grow(connection, position.next_height, position.next_height + len(blocks))
     bulk.insert(connection, schema.transactions, history.transactions)
     bulk.insert(connection, schema.updates, history.updates)
     bulk.insert(connection, schema.samples, history.samples)
