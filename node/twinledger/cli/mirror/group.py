@@ -13,6 +13,12 @@ COMMANDS: Final = {
     "status": LazyCommand(
         f"{_HERE}.status", "status", "mirror", "Show a mirror's address, and how far it has come."
     ),
+    "tiles-token": LazyCommand(
+        f"{_HERE}.tiles",
+        "tiles_token",
+        "client",
+        "Print a pass for outside monitors of the ledger.",
+    ),
 }
 
 

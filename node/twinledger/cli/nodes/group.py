@@ -28,12 +28,6 @@ COMMANDS: Final = {
     "restore": LazyCommand(
         f"{_HERE}.backup", "restore", "node", "Make a new node's data folder from a backup."
     ),
-    "tiles-token": LazyCommand(
-        f"{_HERE}.tiles",
-        "tiles_token",
-        "client",
-        "Print a pass for outside monitors of the ledger.",
-    ),
     "audit": LazyCommand(
         f"{_HERE}.audit", "audit", "node", "Check every record in a stopped node's data."
     ),

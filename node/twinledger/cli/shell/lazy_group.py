@@ -23,7 +23,7 @@ _OUTPUT_ERRORS: Final = {
 """The codes for errors in writing the output, which may be redirected to a file."""
 
 _NODE_LIBRARIES: Final = frozenset(
-    {"grpc_health", "grpc_reflection", "hypercorn", "networkx", "plyvel", "pydantic", "starlette"}
+    {"grpc_health", "grpc_reflection", "networkx", "plyvel", "pydantic", "starlette"}
 )
 """The libraries of the extra `node`. Some client commands need them only for a node's folder."""
 

@@ -51,7 +51,8 @@ class Tile:
 
     def within(self, size: int) -> bool:
         """Returns whether a tree of `size` leaves contains the whole tile."""
-        return self.first + self.width <= size // WIDTH ** (self.level or 0)
+        leaves_each: int = WIDTH ** (self.level or 0)
+        return (self.first + self.width) * leaves_each <= size
 
 
 def number_path(number: int) -> str:

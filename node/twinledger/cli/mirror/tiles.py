@@ -1,19 +1,16 @@
-"""`twinledger node tiles-token`: the token that a transparency-log client needs to read tiles."""
+"""`twinledger mirror tiles-token`: the token with which a transparency-log client reads tiles."""
 
 import time
 from functools import partial
-from pathlib import Path
 
 import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledCommand
-from twinledger.cli.shell.options import FILE, json_option
+from twinledger.cli.shell.options import json_option
 from twinledger.cli.shell.output import print_json
 from twinledger.client import Ledger
 from twinledger.client.connection.read_tokens import bearer_token
-from twinledger.credentials.certificates import host_names, to_pem
-from twinledger.credentials.profile import TrustedNode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import head_of, origin_of
 from twinledger.ledger.heads.cosignature import verifier_key
@@ -24,33 +21,28 @@ from twinledger.ledger.read_token import LIFETIME_US, TILES_METHOD
     "tiles-token",
     cls=ExampledCommand,
     example="""
-twinledger node tiles-token utility-1 --profile auditor.toml --certificate utility-1.pem
+twinledger mirror tiles-token utility-1 --profile auditor.toml
 """,
 )
 @click.argument("node_id", metavar="NODE")
-@click.option(
-    "--certificate", type=FILE, help="Write the node's newest TLS certificate here, in PEM format."
-)
 @json_option
 @connection_options
-def tiles_token(
-    node_id: str, certificate: Path | None, as_json: bool, connection: Connection
-) -> None:
-    """Prints a short-lived pass (token) for reading a node's log over HTTP.
+def tiles_token(node_id: str, as_json: bool, connection: Connection) -> None:
+    """Prints a short-lived pass (token) for reading the ledger's log from a mirror.
 
     Outside monitoring programs read that log to check that the ledger only ever grows
     (docs/operations/tiles.md).
 
-    Send it in the header `Authorization: Bearer TOKEN`. It is valid for one minute and only at this
-    node. It requires an identity that may read blocks: an admin or auditor.
+    NODE is the node that the mirror follows. Send the token in the header `Authorization: Bearer
+    TOKEN`. It is valid for one minute, and only for this log at the mirrors of that node's member.
+    It requires an identity that may read blocks: an admin or auditor.
     """
     trusted, identity = connection.target.trusted, connection.target.identity
     if identity is None:
         raise LedgerError(Code.CONFIG_INVALID, "no key is named to sign the token with")
-    node = _node(trusted.nodes, node_id)
-    der = b"" if trusted.insecure else node.certificates[-1]
-    if certificate is not None and der:
-        certificate.write_bytes(to_pem(der))
+    known = [node.node_id for node in trusted.nodes]
+    if node_id not in known:
+        raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the profile names {', '.join(known)}")
     now_us = time.time_ns() // 1000
     token = bearer_token(identity, trusted.chain_id, node_id, TILES_METHOD, now_us)
     if not as_json:
@@ -61,7 +53,6 @@ def tiles_token(
         {
             "token": token,
             "expires_at_us": now_us + LIFETIME_US,
-            "host_name": host_names(der)[-1] if der else None,
             "origin": origin,
             "vkey": verifier_key(origin, log_key),
         }
@@ -76,11 +67,3 @@ async def _log(node_id: str, ledger: Ledger) -> tuple[str, bytes]:
         raise LedgerError(Code.NO_SUCH_NODE, f"{node_id} is not on the ledger")
     certificate = (await ledger.head()).certificate
     return head_of(certificate).origin if certificate else origin_of(ledger.chain_id), keys[0]
-
-
-def _node(nodes: tuple[TrustedNode, ...], node_id: str) -> TrustedNode:
-    for node in nodes:
-        if node.node_id == node_id:
-            return node
-    listed = ", ".join(node.node_id for node in nodes)
-    raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the profile names {listed}")

@@ -1,4 +1,4 @@
-"""`node tiles-token` gives a transparency-log client the details of the log."""
+"""`mirror tiles-token` gives a transparency-log client the details of the log."""
 
 import json
 from collections.abc import Iterator
@@ -30,7 +30,7 @@ def test_the_log_is_named_as_the_heads_of_its_epoch_name_it(
     trusted = TrustedNode(node.name, node.address, "127.0.0.1:1", ())
     path = tmp_path / "profile.toml"
     Profile(chain_id, (trusted,), insecure=True, key=tmp_path / "admin.key").save(path)
-    words = ("node", "tiles-token", node.name, "--profile", path, "--json", "--unverified")
+    words = ("mirror", "tiles-token", node.name, "--profile", path, "--json", "--unverified")
     done = run(*words)
     assert done.exit_code == 0, done.output
     printed = json.loads(done.stdout)
