@@ -17,6 +17,7 @@ from twinledger.maintenance.auditing.findings import Finding, Report
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     OLDEST_KEY,
+    changed_records_key,
     encode_height,
     header_key,
     receipts_key,
@@ -65,6 +66,22 @@ def test_a_sound_folder_passes_when_every_file_is_write_protected(folder: Path) 
     for path in folder.rglob("*"):
         path.chmod(0o500 if path.is_dir() else 0o400)
     assert audit_folder(folder).sound
+
+
+@pytest.mark.parametrize("budget_bytes", [0, 5_000])
+def test_a_folder_passes_whatever_it_keeps_for_mirrors(folder: Path, budget_bytes: int) -> None:
+    """After one block a lowered budget is not reached yet, and after ten it is."""
+    for blocks in (1, 9):
+        chain = Chain.open(folder, kept_changes_bytes=budget_bytes)
+        chain.grow(blocks)
+        chain.close()
+        assert audit_folder(folder).sound
+
+
+def test_a_wrong_record_for_mirrors_is_found_at_its_block(folder: Path) -> None:
+    edit(folder, "chain", changed_records_key(60, 0), flipped(40))
+    finding = first_finding(audit_folder(folder))
+    assert (finding.height, finding.record) == (60, "records changed by block 60")
 
 
 def test_progress_reaches_the_last_height(folder: Path) -> None:
