@@ -1,0 +1,75 @@
+"""docs/sql.md has every table, view and column, and its examples run."""
+
+import re
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from tests.postgres import PASSWORD
+from tests.unit.execution.chain import START_US
+from tests.unit.mirror.database.story import opened, rows, story
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.views import VIEWS
+
+PAGE = (Path(__file__).parents[4] / "docs" / "sql.md").read_text()
+SECTIONS = dict(re.findall(r"^##+ (.*?)\n(.*?)(?=^##|\Z)", PAGE, re.MULTILINE | re.DOTALL))
+
+
+def examples(section, language):
+    return re.findall(rf"```{language}\n(.*?)```", SECTIONS[section], re.DOTALL)
+
+
+def columns(section):
+    """Returns the names in the first column of a section's table, each with whether it is bold."""
+    names = []
+    for cell in re.findall(r"^\| (.*?) \|", SECTIONS[section], re.MULTILINE):
+        for name, shared in re.findall(r"`(\w+)`|\[(an? \w+)\]", cell):
+            names += columns(shared.capitalize()) if shared else [(name, cell.startswith("**"))]
+    return names
+
+
+def test_the_page_has_every_table_with_its_columns_and_its_key():
+    assert {name: columns(name) for name in SECTIONS if name.islower()} == {
+        name: [(column.name, column.primary_key) for column in table.columns]
+        for name, table in schema.metadata.tables.items()
+    }
+    assert f"| `schema_version` | {schema.VERSION}." in PAGE
+
+
+def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(filled):
+    listed = [re.findall(r"`(\w+)`", line) for line in SECTIONS["Views"].splitlines()]
+    views = {names[0]: names[1:] for names in listed if names and names[0].startswith("v_")}
+    assert views.keys() == VIEWS.keys()
+    with filled.reading(None) as connection:
+        for view, names in views.items():
+            result = connection.exec_driver_sql(f"SELECT * FROM {view}")
+            assert (list(result.keys()), bool(result.all())) == (names, True), view
+    answers = [rows(filled, query) for query in examples("Questions", "sql")]
+    assert all(answers)
+    assert answers[4] == [("tank", "dtmi:utility:Tank;1", "utility")]
+    assert ("reported/starts", "6") in answers[3]
+
+
+def test_the_role_for_dashboards_reads_grafanas_query_and_cannot_write(postgres):
+    url = postgres.new_database()
+    role, series = examples("Tools", "sql")
+    for macro, seconds in (("From", START_US // 10**6 - 1), ("To", START_US // 10**6)):
+        series = series.replace(f"$__unixEpoch{macro}()", str(seconds))
+    with psycopg.connect(url) as administrator:
+        administrator.execute(role.replace("choose one", PASSWORD))
+    with opened(url) as (_, writer):
+        writer.append(story().blocks[:3])
+    with psycopg.connect(url.replace("//mirror:", "//dashboard:")) as dashboard:
+        assert sorted(row[1] for row in dashboard.execute(series)) == [1.5, 2.5]
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            dashboard.execute("DELETE FROM samples")
+
+
+def test_the_program_for_pandas_runs_beside_the_writer(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    with opened("mirror/mirror.sqlite") as (_, writer):
+        writer.append(story().blocks[:3])
+        program: dict[str, object] = {}
+        exec(*examples("Tools", "python"), program)
+    assert "pump    2.0" in capsys.readouterr().out
