@@ -20,7 +20,7 @@ from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import EventKind, Refusal
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
-from twinledger.mirror.database import schema
+from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.changes import ChangeRows
 from twinledger.mirror.database.connecting import Database, is_sqlite
@@ -154,8 +154,12 @@ class _History:
                 parent_hash, height = header.hash().hex(), row.height + 1
                 self._derive(header, row)
         self._note_expected()
-        for table in (schema.blocks, schema.transactions, schema.updates, schema.samples):
-            _note_stored(self._connection, table, self._findings)
+        with self._findings.unless_unreadable(schema.subtrees, ()):
+            rows = subtrees.completed_rows(self._connection, 0, self._position.next_height)
+            self._findings.note_rows(schema.subtrees, rows, stored=False)
+        for table in schema.HISTORY_TABLES:
+            if table is not schema.changes:
+                _note_stored(self._connection, table, self._findings)
         self._note_stored_changes()
         self._findings.compare("the stored blocks")
         expected = {"history_from": self._history_from, **self._counts}

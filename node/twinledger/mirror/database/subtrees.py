@@ -4,12 +4,13 @@ The hashes of single headers are computed when they are read. The others are sto
 each 256 of the level below, so that a tile costs 256 rows however long the chain is.
 """
 
+from collections.abc import Iterator
 from typing import Final
 
 from sqlalchemy import Connection, insert, select
 
 from twinledger.ledger.trees.merkle import leaf_hash, node_hash
-from twinledger.mirror.database.schema import blocks, subtrees
+from twinledger.mirror.database.schema import Values, blocks, subtrees
 
 WIDTH: Final = 256
 """The number of hashes that one hash of the next level covers."""
@@ -32,12 +33,17 @@ def hashes(connection: Connection, level: int, numbers: range) -> list[bytes]:
 
 def grow(connection: Connection, previous_size: int, size: int) -> None:
     """Stores the hashes that became complete when `blocks` grew from one size to another."""
+    for row in completed_rows(connection, previous_size, size):
+        connection.execute(insert(subtrees).values(row))
+
+
+def completed_rows(connection: Connection, previous_size: int, size: int) -> Iterator[Values]:
+    """Yields the rows of those hashes, each computed from the stored level below it."""
     level = 1
     while completed := range(previous_size // WIDTH**level, size // WIDTH**level):
         for number in completed:
             below = hashes(connection, level - 1, range(number * WIDTH, (number + 1) * WIDTH))
             while len(below) > 1:
                 below = list(map(node_hash, below[::2], below[1::2]))
-            height = (number + 1) * WIDTH**level - 1
-            connection.execute(insert(subtrees).values((level, number, below[0], height)))
+            yield level, number, below[0], (number + 1) * WIDTH**level - 1
         level += 1

@@ -11,7 +11,7 @@ from tests.unit.execution.chain import MemoryState
 from tests.unit.mirror.database.story import METERS, execute, opened, pruned, story, without_writes
 from twinledger.ledger.trees import state_tree
 from twinledger.ledger.trees.state_tree_page import make_leaf
-from twinledger.mirror.database import checking, findings, schema
+from twinledger.mirror.database import checking, findings, schema, subtrees
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.roots import tree_root
 
@@ -44,6 +44,7 @@ TAMPERED = {
         "UPDATE samples SET number = 1.25 WHERE number = 1.5",
         "pump flow 1795305599999998 5 0",
     ),
+    "subtrees": ("INSERT INTO subtrees VALUES (1, 0, :identity, 255)", "1 0"),
     "records": ("DELETE FROM records WHERE key = :relationship", "twin/pump"),
 }
 DEEPER = [
@@ -128,6 +129,15 @@ def test_samples_are_compared_with_the_totals_of_every_hour_that_is_complete(sha
     tamper(url, """UPDATE samples SET json = '"hand"' WHERE series = 'mode'""")
     problems = {finding.key: finding.problem for finding in check(database).findings}
     assert "digest" in problems["pump mode 1795305600000000"]
+
+
+def test_the_hashes_for_tiles_are_computed_again(shared, writer, monkeypatch):
+    monkeypatch.setattr(subtrees, "WIDTH", 2)
+    writer.append(story().blocks)
+    tamper(shared[0], "UPDATE subtrees SET hash = :identity WHERE level = 3")
+    assert list(map(str, check(shared[1]).findings)) == [
+        "subtrees 3 0: differs from the stored blocks"
+    ]
 
 
 def test_a_check_sees_one_snapshot_while_the_mirror_writes(database, writer, monkeypatch):
