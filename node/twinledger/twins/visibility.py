@@ -10,7 +10,14 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Refusal
 from twinledger.ledger.state import StateView
 from twinledger.twins.access import READ_ALL, Access
-from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, subjects_of
+from twinledger.twins.access_rules import (
+    RELATIONSHIPS,
+    WHOLE_TWIN,
+    Permission,
+    Rule,
+    SignOff,
+    subjects_of,
+)
 from twinledger.twins.operations.registry import disclose
 from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import find_twin
@@ -139,6 +146,19 @@ class Visibility(Generic[State_co]):
         redacted.operation_index = update.operation_index
         redacted.origin.CopyFrom(update.origin)
         return redacted
+
+    def policy(self, twin: TwinRecord) -> tuple[tuple[Rule, ...], tuple[SignOff, ...], bool]:
+        """Returns the rules and sign-offs that the caller may see, and whether there are others."""
+        policy, twin_id = self.access(twin).policy, twin.twin_id
+        rules = tuple(
+            rule for rule in policy.rules if self.sees_rule(twin_id, rule.path, [rule.subject.text])
+        )
+        sign_offs = tuple(
+            each
+            for each in policy.sign_offs
+            if self.sees_rule(twin_id, each.path, [party.text for party in each.parties])
+        )
+        return rules, sign_offs, (rules, sign_offs) != (policy.rules, policy.sign_offs)
 
     def sees_rule(self, twin_id: TwinId, path: str, subjects: Iterable[str]) -> bool:
         """Returns whether the caller administers a rule's path or is one of its subjects."""

@@ -1,1 +1,13 @@
-"""Answers questions from the tables, as one identity may see them."""
+"""Answers questions from the tables, as one identity may see them.
+
+A question is a plain function of a `View`; `Mirror.ask` runs it in a thread. A value that is hidden
+from the reader counts as absent everywhere: in filters, orders, cursors, counts, menus and charts.
+
+Read in this order:
+
+* the frame: `view`, `mirror`, `answers`, `filters` and `paging`;
+* the questions: `twins` with `details`, `history`, `samples`, `ranking`, `menus`, `chain`,
+  `consortium` and `overview`;
+* `sql`, from which the questions about twins are built;
+* `proving` and `node_calls`, for the answers that only the node has.
+"""

@@ -283,7 +283,11 @@ class Reporters:
 
 @dataclass(frozen=True, slots=True)
 class RankedTwin:
-    """A twin with the statistics of its numbers in a period, and the span of its values there."""
+    """A twin with the statistics of its numbers in a period, and the span of its values there.
+
+    The statistics of whole hours are the ledger's totals. So `span` is None, and there are no
+    authors, if the mirror lacks all blocks of these samples.
+    """
 
     id: str
     model: str
@@ -295,7 +299,7 @@ class RankedTwin:
     max: float
     sum: float
     mean: float
-    span: Span
+    span: Span | None
     reporters: Reporters
 
 

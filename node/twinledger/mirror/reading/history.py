@@ -1,10 +1,40 @@
-"""The updates of twins."""
+"""The updates of twins, read back from their transactions and redacted by the node's own code."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby, islice
+from operator import attrgetter
+from typing import Any, Final
+
+from sqlalchemy import BigInteger, Row, Select, bindparam, func, literal, or_, select, tuple_
 
 from twinledger.client.records.receipts import Cursor
-from twinledger.mirror.reading.answers import HistoryEntry, Page, UpdateBatch
+from twinledger.client.records.twins import TwinUpdate, updates_of_block
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.reading.answers import HistoryEntry, Page, UpdateBatch, ValueChange
+from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.lookups import RELATIONSHIP_PREFIX, clamped, logged_keys
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.operations import describe
+from twinledger.queries.updates import WHOLE_BLOCK, updates_of
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.operations.telemetry import Record
+from twinledger.v1 import twin_service_pb2 as pb
+
+WATCHED_MAX: Final = 100
+BYTES_MAX: Final = 4 << 20
+"""An answer ends with the transaction that takes it past so many signed bytes."""
+BLOCKS_EXAMINED: Final = 1_000
+"""The most blocks in which one question looks for updates of any twin."""
+
+_WITHHELD: Final = "made a change that this identity may not read"
+_UPDATES: Final = schema.updates.c
+_POSITION: Final = (_UPDATES.height, _UPDATES.transaction_index, _UPDATES.operation_index)
 
 
 def of_twin(
@@ -15,17 +45,192 @@ def of_twin(
     limit: int = 100,
     after: str | None = None,
 ) -> Page[HistoryEntry]:
-    """Returns a twin's updates, the newest first; `until_us` is an effective time."""
-    raise NotImplementedError
+    """Returns a twin's updates, the newest first. A page can be short although more follow.
+
+    Args:
+        view: The view.
+        twin_id: The twin.
+        until_us: Leaves out updates with a later effective time; samples count by their own times.
+        limit: The size of the page.
+        after: The previous page's `next`.
+    """
+    check_limit(limit)
+    twin, paging = view.twin(twin_id), Paging.resume(view, after, (twin_id, until_us), int)
+    query = _locations().where(_UPDATES.twin_id == twin_id, _UPDATES.height <= paging.view.height)
+    if paging.position:
+        query = query.where(_UPDATES.version < paging.position[0])
+    if until_us is not None and view.visibility.whole:  # others may not learn a withheld time
+        time_us = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
+        query = query.where(or_(time_us <= clamped(until_us), _UPDATES.kind == "record"))
+    examined = limit if until_us is None else PAGE_MAX
+    rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(examined + 1))
+    updates, version = list[TwinUpdate](), 0
+    for message in _read(view, rows[:examined]):
+        update, version = TwinUpdate.from_message(view.visibility.update(message)), message.version
+        if until_us is None or _first_time_us(update) <= until_us:
+            updates.append(update)
+        if len(updates) == limit:
+            break
+    more = bool(rows) and rows[-1].version < version
+    return paging.page(_entries(view, twin.twin_id, updates), [version] if more else None)
 
 
 def recent(view: View, *, limit: int = 10) -> tuple[HistoryEntry, ...]:
-    """Returns the newest updates that the reader may read."""
-    raise NotImplementedError
+    """Returns the newest updates that the reader may read, at least in part."""
+    check_limit(limit)
+    query = _locations().where(_UPDATES.height <= view.height, rights.sees(view, _UPDATES.twin_id))
+    if not view.visibility.whole:
+        query = query.where(_UPDATES.height > view.height - BLOCKS_EXAMINED)
+    newest = query.order_by(*(column.desc() for column in _POSITION))
+    rows = view.rows(newest.limit(limit if view.visibility.whole else PAGE_MAX))
+    updates = map(TwinUpdate.from_message, islice(_disclosed(view, _read(view, rows)), limit))
+    return tuple(_entries(view, TwinId(each.twin_id), [each])[0] for each in updates)
 
 
 def updates_after(
     view: View, cursor: Cursor | None, *, twin_ids: Sequence[str] = (), prefix: str = ""
 ) -> UpdateBatch:
-    """Returns the next updates after a cursor. Without one it only returns the newest cursor."""
-    raise NotImplementedError
+    """Returns the next updates after a cursor, as a node's `Watch` does.
+
+    Args:
+        view: The view.
+        cursor: The last position processed; None only asks for the newest one.
+        twin_ids: If given, only these twins.
+        prefix: If given, only twins whose ids begin with it.
+
+    Raises:
+        LedgerError: BAD_TWIN_ID, BAD_REQUEST, HEIGHT_NOT_REACHED or PRUNED.
+    """
+    watched = _watched(view, twin_ids, prefix)
+    newest = Cursor(view.height, WHOLE_BLOCK)
+    if cursor is None:
+        return UpdateBatch((), newest, complete=True)
+    _check_cursor(view, cursor)
+    end = Cursor(min(view.height, cursor.height + BLOCKS_EXAMINED), WHOLE_BLOCK)
+    transaction, query = tuple_(*_POSITION[:2]), _locations().where(*watched)
+    query = query.where(
+        transaction > _pair(cursor), _UPDATES.height.between(cursor.height, end.height)
+    )
+    rows = view.rows(query.order_by(*_POSITION).limit(PAGE_MAX))
+    if len(rows) == PAGE_MAX:  # a cursor cannot point into a transaction
+        end = _cursor_of(rows[-1])
+        rest = query.where(_UPDATES.height == end.height, _UPDATES.transaction_index == end.index)
+        rest = rest.where(_UPDATES.operation_index > rows[-1].operation_index)
+        rows = [*rows, *view.rows(rest.order_by(*_POSITION))]
+    messages = [*_read(view, rows)]
+    if len(messages) < len(rows):
+        end = _cursor_of(rows[len(messages) - 1])
+    updates = updates_of_block([*_disclosed(view, messages)], cursor)
+    return UpdateBatch(tuple(updates), end, complete=end == newest)
+
+
+def _watched(view: View, twin_ids: Sequence[str], prefix: str) -> list[rights.Sql]:
+    check_limit(max(1, len(twin_ids)), WATCHED_MAX, "the number of twins")
+    ids, twin_id = [names.twin_id(each) for each in twin_ids], _UPDATES.twin_id
+    # As an expression, the id does not draw the database to the twins' whole histories.
+    named = [(twin_id + "").in_(ids)] if ids else []
+    if names.twin_id_prefix(prefix):
+        named.append(func.substr(twin_id, 1, len(prefix)) == prefix)
+    return [*named, rights.sees(view, twin_id)]
+
+
+def _check_cursor(view: View, cursor: Cursor) -> None:
+    if cursor.height < 0 or not 0 <= cursor.index <= WHOLE_BLOCK:
+        raise LedgerError(Code.BAD_REQUEST, f"{cursor} is no position in a chain")
+    if cursor.height > view.height:
+        raise LedgerError(Code.HEIGHT_NOT_REACHED, f"the newest height is {view.height}")
+    first_needed = cursor.height + (cursor.index == WHOLE_BLOCK)
+    if max(1, first_needed) < view.history_from:
+        detail = f"the mirror has every update from height {view.history_from} on"
+        raise LedgerError(Code.PRUNED, detail)
+
+
+def _pair(cursor: Cursor) -> rights.Sql:
+    return tuple_(literal(cursor.height, BigInteger), literal(cursor.index, BigInteger))
+
+
+def _cursor_of(row: Row[Any]) -> Cursor:
+    return Cursor(row.height, row.transaction_index)
+
+
+def _locations() -> Select[Any]:
+    return select(_UPDATES.version, *_POSITION)
+
+
+def _read(view: View, locations: Iterable[Row[Any]]) -> Iterator[pb.TwinUpdate]:
+    """Yields the whole updates at some locations, until their transactions exceed `BYTES_MAX`."""
+    transaction, block, read_bytes = schema.transactions.c, schema.blocks.c, 0
+    query = select(block.header, transaction.signed, transaction.receipt).where(
+        block.height == transaction.height,
+        transaction.height == bindparam("height"),
+        transaction.transaction_index == bindparam("index"),
+    )
+    for (height, index), group in groupby(locations, attrgetter("height", "transaction_index")):
+        if read_bytes > BYTES_MAX:
+            return
+        header, signed, receipt = view.connection.execute(
+            query, {"height": height, "index": index}
+        ).one()
+        read_bytes += len(signed)
+        updates = updates_of(BlockHeader.decode(header), [signed], [receipt])
+        by_operation = {update.operation_index: update for update in updates}
+        for location in group:
+            update = by_operation[location.operation_index]
+            update.origin.cursor.index = index
+            yield update
+
+
+def _disclosed(view: View, updates: Iterable[pb.TwinUpdate]) -> Iterator[pb.TwinUpdate]:
+    """Yields the updates of which the reader may read anything, redacted."""
+    visibility = view.visibility
+    for update in updates:
+        if visibility.whole or visibility.knows(TwinId(update.twin_id)):
+            readable = visibility.update(update)
+            if readable.HasField("operation"):
+                yield readable
+
+
+def _first_time_us(update: TwinUpdate) -> int:
+    if update.kind != "record":
+        return update.origin.effective_time_us
+    record: Record = read_operation(update.operation, WIDEST_LIMITS).value
+    return min(batch.times_us[0] for batch in record.batches)
+
+
+def _entries(view: View, twin_id: TwinId, updates: Sequence[TwinUpdate]) -> list[HistoryEntry]:
+    """Returns one twin's updates with their sentences and changes."""
+    versions = [each.version for each in updates if each.kind not in (None, "record")]
+    changes: dict[int, list[ValueChange]] = {version: [] for version in versions}
+    for version, change in _changes(view, twin_id, versions) if versions else ():
+        changes[version].append(change)
+    return [
+        HistoryEntry(
+            update,
+            describe(update.operation, done=True) if update.kind else _WITHHELD,
+            tuple(changes.get(update.version, ())),
+        )
+        for update in updates
+    ]
+
+
+def _changes(
+    view: View, twin_id: TwinId, versions: Sequence[int]
+) -> Iterator[tuple[int, ValueChange]]:
+    """Yields the readable changes of some versions, by key. Unknown values are left out."""
+    change, earlier = schema.changes.c, schema.changes.alias()
+    old = (
+        select(earlier.c.json)
+        .where(earlier.c.twin_id == twin_id, earlier.c.key == change.key)
+        .where(earlier.c.version < change.version)
+        .order_by(earlier.c.version.desc())
+        .limit(1)
+    )
+    query = select(change.version, change.key, change.removed, change.json, old.scalar_subquery())
+    query = query.where(change.twin_id == twin_id, change.key.in_(select(logged_keys(twin_id))))
+    query = query.where(change.version.in_(versions)).order_by(change.key)
+    for version, key, removed, json, old_json in view.rows(query):
+        if key.startswith(RELATIONSHIP_PREFIX) or not (removed or json):
+            continue
+        if "/" not in key or view.visibility.reads(twin_id, key):
+            before, after = (text and values.value_of(text) for text in (old_json, json))
+            yield version, ValueChange(key, before, after, old_json is not None, removed)

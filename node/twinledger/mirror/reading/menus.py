@@ -1,20 +1,143 @@
-"""Which models, quantities and times there are, for menus and sliders."""
+"""Which models, quantities and times there are, for menus and sliders.
 
+They describe the newest height. In a large ledger they are taken from the first twins of each
+model, by id: enough for a menu, and any other path or time can still be asked for by name.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from sqlalchemy import FromClause, Select, func, select
+
+from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.answers import ModelInUse, Quantity, Span
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.fetching import Models, link_key
+from twinledger.mirror.reading.sql.lookups import SERIES_PREFIX
+from twinledger.mirror.reading.sql.rights import Sql
+from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
+
+MODELS_MAX: Final = 500
+QUANTITIES_MAX: Final = 500
+MODELS_EXAMINED: Final = 50
+TWINS_EXAMINED: Final = 5_000
+"""The twins whose quantities are examined; the models share them equally."""
+TWINS_TIMED: Final = 1_000
+"""The same for the span of times."""
+
+_EARLIEST_US: Final = 4_018 * DAY_US
+"""The year 1981. Clocks that were never set begin in 1970, or in 1980 if they are GPS clocks."""
+_STRAY_TIMES_MAX: Final = 2
+_STRAY_GAP_US: Final = 366 * DAY_US
 
 
 def models_in_use(view: View) -> tuple[ModelInUse, ...]:
     """Returns the models of visible twins, the most used first."""
-    raise NotImplementedError
+    models, used = Models(view), twins_by_model(view)[:MODELS_MAX]
+    return tuple(ModelInUse(model, models.label(model), twins) for model, twins in used)
+
+
+def twins_by_model(view: View) -> list[tuple[str, int]]:
+    """Returns each model with the number of its visible twins, the most used first."""
+    if view.visibility.whole:
+        counts = schema.twin_counts.c
+        query = select(counts.model, func.sum(counts.count)).group_by(counts.model)
+    else:
+        twin = schema.twins.alias()
+        query = select(twin.c.model, func.count()).group_by(twin.c.model)
+        twin_id = twin.c.twin_id
+        query = query.where(twin_id.in_(rights.candidates(view)), rights.sees(view, twin_id))
+    used = [(model, int(twins)) for model, twins in view.rows(query) if twins]
+    return sorted(used, key=lambda pair: (-pair[1], pair[0]))
 
 
 def quantities(view: View, where: Filter = EVERY_TWIN) -> tuple[Quantity, ...]:
-    """Returns the properties and series that such twins have, by key."""
-    raise NotImplementedError
+    """Returns the properties and series that such twins have, by key.
+
+    A unit is given only if all models that name one agree.
+    """
+    models, by_key = Models(view), dict[str, list[Quantity]]()
+    for model, ids in _examined(view, where, TWINS_EXAMINED):
+        for table, key in _holders():
+            held = select(key.label("key"), table.c.number).where(
+                table.c.twin_id.in_(ids), rights.reads(view, table.c.twin_id, key)
+            )
+            name, number = held.subquery().c
+            query = select(name, func.count(number)).group_by(name).order_by(name)
+            for each, numbers in view.rows(query.limit(QUANTITIES_MAX)):
+                quantity = Quantity(each, numbers > 0, *models.words(model, each))
+                by_key.setdefault(each, []).append(quantity)
+    return tuple(_united(by_key[key]) for key in sorted(by_key)[:QUANTITIES_MAX])
 
 
 def span(view: View, twin_id: str | None = None) -> Span | None:
-    """Returns the span of effective times of one twin or of all; None without values."""
-    raise NotImplementedError
+    """Returns the span of effective times of one twin's parts, or of all twins'; None without any.
+
+    Absurd times are left out: those before 1981, those more than a day after the newest block, and
+    up to two that lie more than a year before all others.
+    """
+    groups: list[Select[Any] | list[str]]
+    if twin_id is None:
+        groups = [ids for _, ids in _examined(view, EVERY_TWIN, TWINS_TIMED)]
+    else:
+        groups = [[view.twin(twin_id).twin_id]]
+    times = sorted({time_us for ids in groups for time_us in _outer_times(view, ids)})
+    first = 0
+    for index in range(1, min(_STRAY_TIMES_MAX, len(times) - 2) + 1):
+        if times[index] - times[index - 1] > max(_STRAY_GAP_US, 10 * (times[-1] - times[index])):
+            first = index
+    return Span(times[first], times[-1]) if times else None
+
+
+def _examined(view: View, where: Filter, twins: int) -> Iterator[tuple[str, Select[Any]]]:
+    """Yields the most used models, each with a query for the first ids of its share of `twins`."""
+    view = view.at(view.newest_height)
+    models = [model for model, _ in twins_by_model(view) if where.model in (None, model)]
+    del models[MODELS_EXAMINED:]
+    for model in models:
+        ids = Selection.of(view, replace(where, model=model)).ids()
+        yield model, ids.order_by(*ids.selected_columns).limit(twins // len(models))
+
+
+def _holders() -> list[tuple[FromClause, Sql]]:
+    """Returns the tables of properties and of series, each with the key of a row."""
+    properties, series = schema.properties.alias(), schema.series.alias()
+    return [
+        (properties, properties.c.section + "/" + properties.c.path),
+        (series, SERIES_PREFIX + series.c.name),
+    ]
+
+
+def _united(quantities: Sequence[Quantity]) -> Quantity:
+    units = {each.unit for each in quantities if each.unit}
+    label = next((each.label for each in quantities if each.label), "")
+    numeric = any(each.numeric for each in quantities)
+    return Quantity(quantities[0].key, numeric, units.pop() if len(units) == 1 else "", label)
+
+
+def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[int]:
+    """Yields the first three and the last plausible time of each readable part of some twins."""
+    latest_us = chain.block(view, view.height).time_us + DAY_US
+    links, changes, samples = (
+        table.alias() for table in (schema.relationships, schema.changes, schema.samples)
+    )
+    (properties, property_key), (series, series_key) = _holders()
+    for twin_id, key, log, same_part in (
+        (properties.c.twin_id, property_key, changes, changes.c.key == property_key),
+        (links.c.source_id, link_key(links), changes, changes.c.key == link_key(links)),
+        (series.c.twin_id, series_key, samples, samples.c.series == series.c.name),
+    ):
+        time_us = log.c.time_us
+        times = select(time_us).where(log.c.twin_id == twin_id, same_part)
+        times = times.where(time_us.between(_EARLIEST_US, latest_us)).limit(1).correlate_except(log)
+        ends = [times.order_by(time_us).offset(skipped) for skipped in range(_STRAY_TIMES_MAX + 1)]
+        ends.append(times.order_by(time_us.desc()))
+        query = select(*(end.scalar_subquery() for end in ends))
+        query = query.where(twin_id.in_(ids), rights.reads(view, twin_id, key))
+        for row in view.rows(query.distinct()):
+            yield from (each for each in row if each is not None)

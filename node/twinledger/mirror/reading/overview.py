@@ -1,10 +1,33 @@
 """The state of the ledger at a glance."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import Final
 
+from sqlalchemy import FromClause, func, select
+
+from twinledger.consortium.governance.proposals import Status
+from twinledger.consortium.members import Consortium
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.roles import Role
+from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
+from twinledger.mirror.reading import chain, consortium
 from twinledger.mirror.reading.chain import BlockSummary
+from twinledger.mirror.reading.menus import twins_by_model
+from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.fetching import link_key
+from twinledger.mirror.reading.sql.lookups import SERIES_PREFIX
+from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import plural
+
+LAG_ALARM: Final = 100
+"""The number of certified blocks by which a mirror may be behind without an alarm."""
+CERTIFICATE_ALARM_US: Final = 30 * DAY_US
+_PROPOSALS_EXAMINED: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,24 +46,23 @@ class Counts:
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """The blocks and transactions of a period of block time.
-
-    Attributes:
-        transactions: None unless the reader is an admin or auditor.
-    """
+    """The blocks of a period of block time. Their contents are None unless the reader reads all."""
 
     from_us: int
     to_us: int
     blocks: int
     transactions: int | None
+    updates: int | None
+    samples: int | None
 
 
 @dataclass(frozen=True, slots=True)
 class Alarm:
-    """Something that needs a person: a stable `kind`, and a sentence."""
+    """Something that needs a person: a stable `kind`, a sentence, and the next step if any."""
 
     kind: str
     text: str
+    advice: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +76,101 @@ class Overview:
 
 
 def overview(view: View, progress: Progress) -> Overview:
-    """Returns the overview, given ``mirror.follower.progress``."""
-    raise NotImplementedError
+    """Returns the overview of the newest height, given ``mirror.follower.progress``."""
+    view = view.at(view.newest_height)
+    agreed = consortium.current(view)
+    alarms = [*_consortium_alarms(agreed, view.visibility.time_us)]
+    if view.reader.role is not Role.DEVICE:  # as for a node's status
+        alarms = [*_mirror_alarms(progress), *_node_alarms(progress), *alarms]
+    newest = chain.block(view, view.height)
+    return Overview(agreed.name, newest, _counts(view, agreed), tuple(alarms))
 
 
 def rates(view: View, *, every_us: int = 60_000_000, periods: int = 60) -> tuple[Rate, ...]:
     """Returns the rates of the last periods up to now, the oldest first."""
-    raise NotImplementedError
+    check_limit(periods, name="the number of periods")
+    check_limit(every_us, 366 * DAY_US, "the length of a period")
+    first_us = (view.visibility.time_us // every_us - periods + 1) * every_us
+    block = schema.blocks.c
+    contents = (block.transactions, block.updates, block.samples)
+    number, *parts = (
+        select(((block.time_us - first_us) // every_us).label("number"), *contents)
+        .where(block.time_us >= first_us, block.height <= view.height)
+        .subquery()
+        .c
+    )
+    query = select(number, func.count(), *map(_sum, parts)).group_by(number)
+    sums = {number: [*map(int, rest)] for number, *rest in view.rows(query)}
+    result = []
+    for index in range(periods):
+        from_us, (blocks, *rest) = first_us + index * every_us, sums.get(index, [0] * 4)
+        disclosed = [each if view.visibility.whole else None for each in rest]
+        result.append(Rate(from_us, from_us + every_us, blocks, *disclosed))
+    return tuple(result)
+
+
+def _sum(column: Sql) -> Sql:
+    return func.coalesce(func.sum(column), 0)
+
+
+def _counts(view: View, agreed: Consortium) -> Counts:
+    def count(table: FromClause, *where: Sql) -> int:
+        return int(view.scalar(select(func.count()).select_from(table).where(*where)))
+
+    def readable(twin_id: Sql, key: Sql) -> list[Sql]:
+        if view.visibility.whole:
+            return []
+        return [twin_id.in_(rights.candidates(view)), rights.reads(view, twin_id, key)]
+
+    links, series, proposals = schema.relationships, schema.series.c, schema.proposals.c
+    ((series_count, samples),) = view.rows(
+        select(func.count(), _sum(series.count)).where(
+            *readable(series.twin_id, SERIES_PREFIX + series.name)
+        )
+    )
+    undecided = select(proposals.number).where(proposals.status == Status.OPEN.value)
+    numbers = view.rows(undecided.order_by(proposals.number.desc()).limit(_PROPOSALS_EXAMINED))
+    return Counts(
+        twins=sum(twins for _, twins in twins_by_model(view)),
+        relationships=count(links, *readable(links.c.source_id, link_key(links))),
+        series=series_count,
+        samples=int(samples),
+        models=count(schema.models),
+        members=len(agreed.members),
+        identities=count(schema.identities, ~schema.identities.c.revoked),
+        open_proposals=sum(consortium.proposal(view, n).status == Status.OPEN for (n,) in numbers),
+    )
+
+
+def _mirror_alarms(progress: Progress) -> Iterator[Alarm]:
+    if progress.error is not None:
+        text = f"The mirror does not follow its node. {progress.error.message}"
+        yield Alarm("mirror_waiting", text, progress.error.next_step)
+    elif progress.lag is not None and progress.lag > LAG_ALARM:
+        text = f"The mirror is {progress.lag:,} certified blocks behind its node."
+        yield Alarm("mirror_behind", text, "If that grows, give its database a faster machine.")
+
+
+def _node_alarms(progress: Progress) -> Iterator[Alarm]:
+    if progress.node is None:
+        return
+    for warning in progress.node.warnings:
+        yield Alarm("node_warning", f"{progress.node.node_id}: {warning}")
+    # Absence from certificates proves nothing: they are made from the first signatures to arrive.
+    for peer in progress.node.peers:
+        if not peer.connected:
+            text = f"{peer.node_id} does not answer {progress.node.node_id}, so it signs nothing."
+            yield Alarm("witness_silent", text, "Ask its member to start it.")
+
+
+def _consortium_alarms(agreed: Consortium, now_us: int) -> Iterator[Alarm]:
+    for member, node in agreed.nodes:
+        if node.disqualified:
+            text = f"{node.node_id} signed two histories, and its signatures count no more."
+            yield Alarm("witness_disqualified", text, f"{member} registers another witness key.")
+        left_us = node.certificates[-1].valid_until_us - now_us
+        if left_us <= CERTIFICATE_ALARM_US:
+            days = plural(-(-left_us // DAY_US), "day", "days")
+            ends = f"ends within {days}" if left_us > 0 else "has expired"
+            advice = f"{member} renews it: {Step.ROTATE_CERTIFICATE}."
+            yield Alarm("certificate_ending", f"The certificate of {node.node_id} {ends}.", advice)

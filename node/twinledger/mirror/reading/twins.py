@@ -1,10 +1,27 @@
-"""Lists of twins, and one twin."""
+"""Lists of twins, one twin, and one value of many twins."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
+from typing import Final
 
-from twinledger.mirror.reading.answers import ListedTwin, Page, Point, TwinDetail
-from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from sqlalchemy import and_, func, select, union_all
+
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value
+from twinledger.mirror.reading.details import get
+from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
+from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.sql import fetching, rights, sorting
+from twinledger.mirror.reading.sql.lookups import Moment, Rows, is_series
+from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
+
+__all__ = ["COLUMNS_MAX", "POINTS_MAX", "count", "get", "page", "values_at"]
+
+COLUMNS_MAX: Final = 20
+POINTS_MAX: Final = 20_000
 
 
 def page(
@@ -16,18 +33,35 @@ def page(
     limit: int = 100,
     after: str | None = None,
 ) -> Page[ListedTwin]:
-    """Returns twins, sorted by `id` or a path; `-` before it reverses. `columns` are paths."""
-    raise NotImplementedError
+    """Returns a page of twins.
+
+    Args:
+        view: The view.
+        where: The filter.
+        sort: ``id`` or a path; with ``-`` before it, descending. Numbers come first, then texts by
+            their first 64 characters, then twins with neither.
+        columns: The paths whose values are wanted.
+        limit: The size of the page.
+        after: The previous page's `next`.
+
+    Raises:
+        LedgerError: BAD_FILTER, BAD_CURSOR or BAD_REQUEST.
+    """
+    check_limit(limit)
+    if len(columns) > COLUMNS_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"at most {COLUMNS_MAX} columns")
+    keys = {path: keys_of(path) for path in columns}
+    paging = Paging.resume(view, after, (where, sort), *sorting.POSITION_TYPES)
+    start = sorting.Position(*paging.position) if paging.position else None
+    positions = sorting.following(paging.view, where, sort, start, limit + 1)
+    listed, last = split(positions, limit, tuple)
+    return paging.page([*_listed(paging.view, [each.twin_id for each in listed], keys)], last)
 
 
 def count(view: View, where: Filter = EVERY_TWIN, *, most: int = 10_000) -> int:
-    """Returns the number of twins that match, but no more than `most`."""
-    raise NotImplementedError
-
-
-def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
-    """Returns a twin at the view's height, or at an effective time."""
-    raise NotImplementedError
+    """Returns the number of twins that meet a filter, but no more than `most`."""
+    ids = union_all(*(part.ids() for part in Selection.parts(view, where)))
+    return int(view.scalar(select(func.count()).select_from(ids.limit(most).subquery())))
 
 
 def values_at(
@@ -35,8 +69,77 @@ def values_at(
     path: str,
     where: Filter = EVERY_TWIN,
     *,
+    twin_ids: Sequence[str] | None = None,
     time_us: int | None = None,
     limit: int = 10_000,
 ) -> dict[str, Point]:
-    """Returns the value at a path by twin id, now or at an effective time."""
-    raise NotImplementedError
+    """Returns the value at a path by twin id, for the first `limit` twins that have one.
+
+    Args:
+        view: The view.
+        path: The path.
+        where: A filter. It is applied at the view's height, whatever `time_us` is.
+        twin_ids: If given, only these twins.
+        time_us: An effective time; None for the newest values.
+        limit: The most twins.
+    """
+    check_limit(limit, POINTS_MAX)
+    selection, moment = Selection.of(view, where), Moment.of(view, time_us)
+    twin = schema.twins.alias()
+    if twin_ids is None:
+        chosen = selection.of_twins(twin, selection.narrowest(POINTS_MAX))
+    else:
+        check_limit(max(1, len(twin_ids)), POINTS_MAX, "the number of twins")
+        ids = [names.twin_id(each) for each in twin_ids]
+        chosen = and_(twin.c.twin_id.in_(ids), selection.includes(twin.c.twin_id))
+    points: dict[str, Point] = {}
+    for key in reversed(keys_of(path)):
+        columns = _point_columns(moment, twin.c.twin_id, key)
+        query = select(twin.c.twin_id, *columns).where(moment.has(twin.c.twin_id, [key]), chosen)
+        for twin_id, number, json, *rest in view.rows(query.order_by(twin.c.twin_id).limit(limit)):
+            points[twin_id] = Point(key, values.sample_of(number, json), *rest)
+    return dict(sorted(points.items())[:limit])
+
+
+def _point_columns(moment: Moment, twin_id: rights.Sql, key: str) -> list[rights.Sql]:
+    """Returns the number, the JSON, the time and the version of a value that exists."""
+    if not is_series(key):
+        picks = [*map(attrgetter, ("c.number", "c.json", "c.time_us")), fetching.known_version]
+        return [moment.change(twin_id, key, pick) for pick in picks]
+    rows = Rows.current(key)
+    columns = fetching.last_sample_columns(moment, rows.table)
+    return [rows.of(twin_id, column).scalar_subquery() for column in columns]
+
+
+def _listed(
+    view: View, ids: Sequence[str], columns: dict[str, tuple[str, ...]]
+) -> Iterator[ListedTwin]:
+    moment, twin, models = Moment.of(view), schema.twins.alias(), fetching.Models(view)
+    fields = [moment.field(twin.c.twin_id, name) for name in ("model", "owner", "retired")]
+    query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
+    rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
+    by_key = {key: _values(moment, ids, key) for keys in columns.values() for key in keys}
+    for twin_id in ids:
+        version, model, owner, retired = rows[twin_id]
+        chosen = {
+            path: models.described(model, by_key[key][twin_id])
+            for path, keys in columns.items()
+            for key in reversed(keys)
+            if twin_id in by_key[key]
+        }
+        rights.confirm(view, twin_id, (value.key for value in chosen.values()))
+        yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen)
+
+
+def _values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, Value]:
+    """Returns the readable values at one key, by twin."""
+    twin = schema.twins.alias()
+    if moment.from_history and not is_series(key):
+        readable = rights.reads(moment.view, twin.c.twin_id, key)
+        return dict(
+            fetching.past_parts(moment, twin.c.twin_id, key, twin.c.twin_id.in_(ids), readable)
+        )
+    table, of_key = Rows.current(key)
+    where = and_(table.c.twin_id.in_(ids), of_key, rights.reads(moment.view, table.c.twin_id, key))
+    fetch = fetching.last_samples if is_series(key) else fetching.current_properties
+    return dict(fetch(moment, table, where))

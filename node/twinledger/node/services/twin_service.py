@@ -300,22 +300,12 @@ def _policy(
 ) -> pb.GetAccessResponse:
     """Returns as much of a twin's policy as the caller may see."""
     twin = visibility.load(names.twin_id(request.twin_id))
-    policy = visibility.access(twin).policy
-    rules = [
-        rule
-        for rule in policy.rules
-        if visibility.sees_rule(twin.twin_id, rule.path, [rule.subject.text])
-    ]
-    sign_offs = [
-        each
-        for each in policy.sign_offs
-        if visibility.sees_rule(twin.twin_id, each.path, [party.text for party in each.parties])
-    ]
+    rules, sign_offs, partial = visibility.policy(twin)
     return pb.GetAccessResponse(
         owner=twin.owner,
         rules=[_rule_message(rule) for rule in rules],
         sign_offs=[_sign_off_message(each) for each in sign_offs],
-        partial=len(rules) < len(policy.rules) or len(sign_offs) < len(policy.sign_offs),
+        partial=partial,
         height=visibility.state.applied_height or 0,
     )
 

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from twinledger.ledger.untrusted import legible_quote, shortened
+from twinledger.ledger.untrusted import legible, legible_quote, printable, shortened
 from twinledger.v1 import model_pb2
 from twinledger.v1.model_pb2 import Model
 
@@ -124,10 +124,17 @@ def unit_at(parts: Mapping[str, Part], path: str) -> str:
 
 def label(texts: Sequence[model_pb2.LocalText]) -> str:
     """Returns a display name or description in English, or else in its first language, quoted."""
-    if not texts:
-        return ""
+    return legible_quote(shortened(_preferred(texts), 5 * _TEXT_LENGTH_MAX)) if texts else ""
+
+
+def plain_label(texts: Sequence[model_pb2.LocalText]) -> str:
+    """Returns a display name as `label` does, but short and unquoted, for a heading of its own."""
+    return legible(printable(_preferred(texts), _TEXT_LENGTH_MAX)) if texts else ""
+
+
+def _preferred(texts: Sequence[model_pb2.LocalText]) -> str:
     english = (each for each in texts if each.language.partition("-")[0] == "en")
-    return legible_quote(shortened(next(english, texts[0]).text, 5 * _TEXT_LENGTH_MAX))
+    return next(english, texts[0]).text
 
 
 def difference(old: Model, new: Model) -> str:

@@ -1,0 +1,171 @@
+"""One twin with all its parts: now, at an earlier height, or at an effective time.
+
+At an effective time, each part has the value with the latest time that is not after it, as in
+`queries.rebuilding.ByDeviceTime`. The node's own `Visibility` decides on every part.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from operator import attrgetter
+from typing import Any, Final
+
+from sqlalchemy import func, select, union
+
+from twinledger.client.records.access import TwinPolicy
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import Section, TwinId
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.reading.answers import Link, SeriesSummary, TwinDetail, Value
+from twinledger.mirror.reading.sql import fetching, rights
+from twinledger.mirror.reading.sql.lookups import (
+    RELATIONSHIP_PREFIX,
+    SERIES_PREFIX,
+    Moment,
+    Rows,
+    logged_keys,
+)
+from twinledger.mirror.reading.view import View
+from twinledger.twins.commands import Command
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.state_kinds import COMMAND, leaf_records, twin_content
+
+INCOMING_MAX: Final = 1_000
+_FIELDS: Final = ("model", "owner", "retired", "successor")
+
+
+def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
+    """Returns a twin at the view's height, or at an effective time.
+
+    Before anything of it was observed, it has no parts and the fields of its creation.
+
+    Raises:
+        LedgerError: BAD_TWIN_ID, or TWIN_NOT_FOUND, also for a hidden twin.
+    """
+    twin, moment = view.twin(twin_id), Moment.of(view, time_us)
+    if moment.from_history:
+        twin = _earlier_record(moment, twin)
+    models, commands = fetching.Models(view), _commands(moment, twin.twin_id)
+    every = sorted(_parts(moment, twin.twin_id), key=attrgetter("key"))
+    readable = {
+        key
+        for key in (*commands, *(part.key for part in every))
+        if view.visibility.reads(twin.twin_id, key)
+    }
+    parts = [models.described(twin.model, part) for part in every if part.key in readable]
+    incoming = _incoming(moment, twin.twin_id)
+    return TwinDetail(
+        id=twin.twin_id,
+        model=twin.model,
+        model_label=models.label(twin.model),
+        owner=twin.owner,
+        version=twin.version,
+        retired=twin.retired,
+        successor=twin.successor_id,
+        properties=tuple(_under(parts, *(f"{section}/" for section in Section))),
+        series=tuple(_series(moment, twin.twin_id, last) for last in _under(parts, SERIES_PREFIX)),
+        commands=tuple(command for key, command in commands.items() if key in readable),
+        outgoing=tuple(_link(twin.twin_id, part) for part in _under(parts, RELATIONSHIP_PREFIX)),
+        incoming=tuple(incoming[:INCOMING_MAX]),
+        more_incoming=len(incoming) > INCOMING_MAX,
+        policy=_policy(view, twin.twin_id),
+        partial=len(readable) < len(every) + len(commands),
+        height=view.height,
+        time_us=time_us,
+    )
+
+
+def _under(parts: Sequence[Value], *prefixes: str) -> list[Value]:
+    return [part for part in parts if part.key.startswith(prefixes)]
+
+
+def _earlier_record(moment: Moment, twin: TwinRecord) -> TwinRecord:
+    """Returns a twin's record with the own fields and the version of a moment."""
+    view, table, change = moment.view, schema.twins.alias(), schema.changes.alias()
+    version = view.scalar(select(moment.version(table)).where(table.c.twin_id == twin.twin_id))
+    if not version:
+        detail = f"{twin.twin_id} was created after height {view.height}"
+        raise LedgerError(Code.TWIN_NOT_FOUND, detail)
+    fields: dict[str, Any] = {}
+    for name in _FIELDS:
+        first = select(change.c.json).where(change.c.twin_id == twin.twin_id, change.c.key == name)
+        first = first.order_by(change.c.version).limit(1)
+        json = view.scalar(select(moment.change(twin.twin_id, name, lambda row: row.c.json)))
+        json = json or (None if name == "successor" else view.scalar(first))
+        fields[name] = json and values.value_of(json)
+    return replace(twin, version=version, successor_id=fields.pop("successor"), **fields)
+
+
+def _parts(moment: Moment, twin_id: str) -> Iterator[Value]:
+    """Yields a twin's properties, last samples and relationships, whoever reads."""
+    series, properties = schema.series.alias(), schema.properties.alias()
+    pairs = [*fetching.last_samples(moment, series, series.c.twin_id == twin_id)]
+    if moment.from_history:
+        key = logged_keys(twin_id).c.key
+        pairs += fetching.past_parts(moment, twin_id, key, key.not_in(_FIELDS))
+    else:
+        links = schema.relationships.alias()
+        pairs += fetching.current_properties(moment, properties, properties.c.twin_id == twin_id)
+        pairs += fetching.current_links(moment, links, links.c.source_id == twin_id)
+    return (value for _, value in pairs)
+
+
+def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
+    view, rows = moment.view, Rows.current(last.key)
+    table = rows.table
+    ((count, earliest_us, covered),) = view.rows(
+        rows.of(twin_id, table.c.count, table.c.earliest_us, moment.covers(table))
+    )
+    if not covered:
+        samples = Rows.logged(view, last.key)
+        time_us = samples.table.c.time_us
+        query = samples.of(twin_id, func.count(), func.min(time_us))
+        ((count, earliest_us),) = view.rows(query.where(time_us <= last.time_us))
+    return SeriesSummary(last.path, count, earliest_us, last)
+
+
+def _commands(moment: Moment, twin_id: TwinId) -> dict[str, Command]:
+    """Returns the requests that are as they were at a moment, by key, in order of number."""
+    leaves = [*leaf_records(moment.view.state.scan, twin_id, [COMMAND])]
+    commands: list[Command] = twin_content(twin_id, leaves)[COMMAND.plural]
+    pairs = sorted(zip(leaves, commands, strict=True), key=lambda pair: pair[1].number)
+    return {
+        key.decode(): command
+        for (key, _), command in pairs
+        if command.origin.height <= moment.view.height
+        and (moment.time_us is None or command.origin.effective_time_us <= moment.time_us)
+    }
+
+
+def _link(source_id: str, part: Value) -> Link:
+    _, name, target_id = part.key.split("/")
+    return Link(source_id, name, target_id, part.version, part.origin)
+
+
+def _incoming(moment: Moment, twin_id: str) -> list[Link]:
+    """Returns the first readable relationships to a twin, and one more if there are more."""
+    view, links, change = moment.view, schema.relationships.alias(), schema.changes.alias()
+    key = fetching.link_key(links)
+    candidates = select(links.c.source_id, key.label("key")).where(links.c.target_id == twin_id)
+    ending = f"/{twin_id}"
+    removed = select(change.c.twin_id, change.c.key).where(
+        change.c.removed,
+        change.c.key.between(RELATIONSHIP_PREFIX, f"{RELATIONSHIP_PREFIX}~"),
+        func.substr(change.c.key, func.length(change.c.key) - len(ending) + 1) == ending,
+    )
+    ever = (union(candidates, removed) if moment.from_history else candidates).subquery()
+    first = select(ever).where(rights.reads(view, ever.c.source_id, ever.c.key))
+    if moment.from_history:
+        first = first.where(~moment.change(ever.c.source_id, ever.c.key, lambda row: row.c.removed))
+    chosen = first.order_by(ever.c.key, ever.c.source_id).limit(INCOMING_MAX + 1).subquery()
+    pairs = fetching.past_parts(moment, chosen.c.source_id, chosen.c.key)
+    return [
+        _link(source_id, part)
+        for source_id, part in sorted(pairs, key=lambda pair: (pair[1].key, pair[0]))
+        if view.visibility.reads(TwinId(source_id), part.key)
+    ]
+
+
+def _policy(view: View, twin_id: str) -> TwinPolicy:
+    twin = view.twin(twin_id)
+    rules, sign_offs, partial = view.visibility.policy(twin)
+    return TwinPolicy(twin.owner, rules, sign_offs, partial, view.newest_height)

@@ -1,0 +1,166 @@
+"""Fetches values with their origins, for one twin or for a page of twins, and describes them."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from sqlalchemy import FromClause, Row, and_, case, literal, null, select
+
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.reading.answers import Value
+from twinledger.mirror.reading.sql.lookups import RELATIONSHIP_PREFIX, SERIES_PREFIX, Moment
+from twinledger.mirror.reading.sql.rights import Sql
+from twinledger.mirror.reading.view import View
+from twinledger.twins.models import ModelRecord, describing, model_key
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.model_pb2 import Model
+
+_OF_UPDATE: Final = ("authors", "observed_at_us", "block_time_us", "height", "transaction_index")
+_ORIGIN: Final = (*_OF_UPDATE, "transaction_id")
+
+
+def current_properties(
+    moment: Moment, table: FromClause, where: Sql
+) -> Iterator[tuple[str, Value]]:
+    """Yields the twin and the value of some rows of `properties`, whoever reads."""
+    key = table.c.section + "/" + table.c.path
+    version = moment.change(table.c.twin_id, key, known_version)
+    for row in moment.view.rows(
+        select(table, key.label("key"), version.label("version")).where(where)
+    ):
+        yield row.twin_id, _value(row, row.version)
+
+
+def current_links(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
+    """Yields the source and, with the value None, some rows of `relationships`, whoever reads."""
+    key = link_key(table)
+    version = moment.change(table.c.source_id, key, known_version)
+    columns = key.label("key"), null().label("json"), version.label("version")
+    for row in moment.view.rows(select(table, *columns).where(where)):
+        yield row.source_id, _value(row, row.version)
+
+
+def link_key(table: FromClause) -> Sql:
+    """Returns the key of a row of `relationships`."""
+    return RELATIONSHIP_PREFIX + table.c.name + "/" + table.c.target_id
+
+
+def past_parts(
+    moment: Moment, twin_id: Sql | str, key: Sql | str, *where: Sql
+) -> Iterator[tuple[str, Value]]:
+    """Yields the twin and the value of pairs of a twin and a key in `changes`, whoever reads."""
+    version = moment.change(twin_id, key, lambda table: table.c.version)
+    pairs = select(_column(twin_id, "twin_id"), _column(key, "key"), version.label("version"))
+    wanted = pairs.where(*where).cte().prefix_with("MATERIALIZED")
+    change = schema.changes.alias()
+    same = and_(*(change.c[name] == wanted.c[name] for name in ("twin_id", "key", "version")))
+    query = select(change, known_version(change).label("known")).select_from(
+        wanted.outerjoin(change, same)
+    )
+    for row in moment.view.rows(query):
+        if (
+            row.twin_id is not None
+            and not row.removed
+            and (row.json or row.key.startswith(RELATIONSHIP_PREFIX))
+        ):
+            yield row.twin_id, _value(row, row.known)
+
+
+def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
+    """Yields the twin and the last sample at a moment of some rows of `series`, whoever reads."""
+    wanted = select(table.c.twin_id, table.c.name, *last_sample_columns(moment, table))
+    wanted = wanted.add_columns(*(table.c[name] for name in _ORIGIN))
+    series = wanted.where(where).cte().prefix_with("MATERIALIZED")
+    update, transaction = schema.updates.alias(), schema.transactions.alias()
+    joined = series.outerjoin(
+        update, and_(*(update.c[name] == series.c[name] for name in ("twin_id", "version")))
+    ).outerjoin(
+        transaction,
+        and_(*(transaction.c[name] == update.c[name] for name in ("height", "transaction_index"))),
+    )
+    sources = {**dict.fromkeys(_OF_UPDATE, update), "transaction_id": transaction}
+    origin = [
+        case((update.c.version.is_(None), series.c[name]), else_=source.c[name]).label(name)
+        for name, source in sources.items()
+    ]
+    own = (series.c[name] for name in ("twin_id", "name", "time_us", "number", "json", "version"))
+    for row in moment.view.rows(select(*own, *origin).select_from(joined)):
+        if row.time_us is not None:
+            value, key = values.sample_of(row.number, row.json), SERIES_PREFIX + row.name
+            yield row.twin_id, Value(key, value, row.time_us, row.version, values.origin_of(row))
+
+
+def last_sample_columns(moment: Moment, series: FromClause) -> list[Sql]:
+    """Returns `number`, `json`, `time_us` and `version` of the last sample of a row of `series`."""
+    covered = moment.covers(series)
+
+    def last(name: str) -> Sql:
+        return moment.sample(series.c.twin_id, series.c.name, lambda sample: sample.c[name])
+
+    columns: list[Sql] = [
+        case((covered, series.c[own]), else_=last(name)).label(name)
+        if moment.from_history
+        else series.c[own].label(name)
+        for own, name in (("number", "number"), ("json", "json"), ("latest_us", "time_us"))
+    ]
+    # The sample that the series' record names may lie in a block that the mirror lacks.
+    version = moment.sample(
+        series.c.twin_id,
+        series.c.name,
+        lambda sample: case(
+            (~covered | (sample.c.time_us == series.c.latest_us), sample.c.version)
+        ),
+    )
+    return [*columns, version.label("version")]
+
+
+def _column(content: Sql | str, name: str) -> Sql:
+    return (literal(content) if isinstance(content, str) else content).label(name)
+
+
+def known_version(change: FromClause) -> Sql:
+    """Returns the version of a row of `changes`, if it comes from an update that the mirror has."""
+    update = schema.updates.alias()
+    query = select(update.c.version).where(
+        update.c.twin_id == change.c.twin_id, update.c.version == change.c.version
+    )
+    return query.correlate_except(update).scalar_subquery()
+
+
+def _value(row: Row[Any], version: int | None) -> Value:
+    origin = values.origin_of(row)
+    value = None if row.json is None else values.value_of(row.json)
+    return Value(row.key, value, origin.effective_time_us, version, origin)
+
+
+class Models(dict[str, Model]):
+    """The registered models by id, loaded when one question first needs them."""
+
+    def __init__(self, view: View) -> None:
+        super().__init__()
+        self._view = view
+        self._parts: dict[str, Mapping[str, describing.Part]] = {}
+
+    def __missing__(self, model_id: str) -> Model:
+        checked = model_id.startswith(CHECKED_PREFIX)
+        raw = self._view.state.get(model_key(model_id)) if checked else None
+        self[model_id] = Model() if raw is None else ModelRecord.decode(raw).model
+        return self[model_id]
+
+    def label(self, model_id: str) -> str:
+        """Returns a model's display name; empty if it has none, or is a free label."""
+        return describing.plain_label(self[model_id].labels.display_name)
+
+    def words(self, model_id: str, key: str) -> tuple[str, str]:
+        """Returns the unit and the display name of a property or series; each may be empty."""
+        if model_id not in self._parts:
+            parts = describing.all_parts(model_id, self)
+            self._parts[model_id] = {part.path: part for part in parts}
+        by_path, path = self._parts[model_id], key.partition("/")[2]
+        names = by_path[path].content.labels.display_name if path in by_path else ()
+        return describing.unit_at(by_path, path), describing.plain_label(names)
+
+    def described(self, model_id: str, value: Value) -> Value:
+        """Returns a value with its unit and display name."""
+        unit, label = self.words(model_id, value.key)
+        return replace(value, unit=unit, label=label) if unit or label else value

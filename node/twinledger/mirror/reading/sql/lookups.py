@@ -1,0 +1,182 @@
+"""SQL for the value of one twin's key: now, at an earlier height, or at an effective time.
+
+A lookup is a correlated subquery that follows a primary key. Neither database reorders those, so
+the plan of a query is the one that its author wrote, with or without statistics.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any, Final, NamedTuple, Self, TypeAlias
+
+from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, select
+
+from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.rights import Sql
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
+
+Pick: TypeAlias = Callable[[FromClause], Sql]
+"""Returns an expression over the columns of a value: `type`, `number`, `text` and `json`."""
+
+SERIES_PREFIX: Final = f"{TELEMETRY}/"
+RELATIONSHIP_PREFIX: Final = f"{RELATIONSHIPS}/"
+
+
+def is_series(key: str) -> bool:
+    """Returns whether a key names a series."""
+    return key.startswith(SERIES_PREFIX)
+
+
+def clamped(time_us: int) -> int:
+    """Returns the nearest time that a database takes."""
+    return max(INT_MIN, min(time_us, INT_MAX))
+
+
+class Rows(NamedTuple):
+    """A new alias of a table, and the condition that leaves the rows of one key."""
+
+    table: FromClause
+    where: Sql
+
+    @classmethod
+    def current(cls, key: str) -> Self:
+        """Returns the rows of a property or series in the state tables, one for each twin."""
+        section, _, path = key.partition("/")
+        if is_series(key):
+            table = schema.series.alias()
+            return cls(table, table.c.name == path)
+        table = schema.properties.alias()
+        return cls(table, and_(table.c.path == path, table.c.section == section))
+
+    @classmethod
+    def logged(cls, view: View, key: str) -> Self:
+        """Returns every value that twins had at a property or series, up to the view's height."""
+        if is_series(key):
+            table = schema.samples.alias()
+            where = table.c.series == key.removeprefix(SERIES_PREFIX)
+        else:
+            table = schema.changes.alias()
+            where = and_(table.c.key == key, table.c.json.is_not(None))
+        return cls(table, and_(where, table.c.height <= view.height) if view.is_past else where)
+
+    def order(self) -> list[Sql]:
+        """Returns the columns that order a twin's logged values."""
+        return [self.table.c[n] for n in ("time_us", "version", "position") if n in self.table.c]
+
+    def of(self, twin_id: Sql | str, *columns: Sql) -> Select[Any]:
+        """Returns a query for one twin's rows."""
+        query = select(*columns).select_from(self.table).correlate_except(self.table)
+        return query.where(self.table.c.twin_id == twin_id, self.where)
+
+
+@dataclass(frozen=True, slots=True)
+class Moment:
+    """The view's height, or an effective time according to the blocks up to that height.
+
+    Attributes:
+        view: The view.
+        from_history: Whether values are looked up in the history tables, not in the state tables.
+        time_us: The effective time, or None.
+    """
+
+    view: View
+    from_history: bool
+    time_us: int | None = None
+
+    @classmethod
+    def of(cls, view: View, time_us: int | None = None) -> Self:
+        """Returns the moment of a view."""
+        if time_us is None:
+            return cls(view, view.is_past)
+        return cls(view, True, clamped(time_us))
+
+    def value(self, twin_id: Sql, keys: Sequence[str], pick: Pick) -> Sql:
+        """Returns `pick` of the first key that has a readable value; NULL if none has."""
+        if not keys:
+            return null()
+        first = self._value(twin_id, keys[0], pick)
+        if len(keys) == 1:
+            return first
+        return case((self.has(twin_id, keys[:1]), first), else_=self.value(twin_id, keys[1:], pick))
+
+    def has(self, twin_id: Sql, keys: Sequence[str]) -> Sql:
+        """Returns the condition that a twin has a readable value at any of some keys."""
+        return self.value(twin_id, keys, lambda table: table.c.height).is_not(None)
+
+    def field(self, twin_id: Sql, name: str) -> Sql:
+        """Returns a twin's `model`, `owner` or `retired`; NULL before its creation."""
+        if self.from_history:
+            text = self.change(twin_id, name, lambda table: table.c.text)
+            return text == "true" if name == "retired" else text
+        twin = schema.twins.alias()
+        query = select(twin.c[name]).where(twin.c.twin_id == twin_id)
+        return query.correlate_except(twin).scalar_subquery()
+
+    def change(self, twin_id: Sql | str, key: Sql | str, pick: Pick) -> Sql:
+        """Returns `pick` of the row in `changes` that counts at this moment, whoever reads."""
+        change = schema.changes.alias()
+        query = select(pick(change)).where(change.c.twin_id == twin_id, change.c.key == key)
+        query = query.where(change.c.height <= self.view.height)
+        if self.time_us is not None:
+            query = query.where(change.c.time_us <= self.time_us).order_by(change.c.time_us.desc())
+        query = query.order_by(change.c.version.desc()).limit(1)
+        return query.correlate_except(change).scalar_subquery()
+
+    def sample(self, twin_id: Sql, name: Sql | str, pick: Pick) -> Sql:
+        """Returns `pick` of the row in `samples` that counts at this moment, whoever reads."""
+        sample = schema.samples.alias()
+        rows = Rows(sample, and_(sample.c.series == name, sample.c.height <= self.view.height))
+        query = rows.of(twin_id, pick(sample))
+        if self.time_us is not None:
+            query = query.where(sample.c.time_us <= self.time_us)
+        return query.order_by(*(each.desc() for each in rows.order())).limit(1).scalar_subquery()
+
+    def covers(self, series: FromClause) -> Sql:
+        """Returns the condition that a row of `series` is already as it was at this moment.
+
+        Then it counts, because it is right even if the mirror lacks the block of its last sample.
+        """
+        written = series.c.height <= self.view.height
+        if self.time_us is None:
+            return written
+        return and_(written, series.c.latest_us <= self.time_us)
+
+    def version(self, twin: FromClause) -> Sql:
+        """Returns the version that a row of `twins` had at the view's height."""
+        if not self.view.is_past:
+            return twin.c.version
+        update = schema.updates.alias()
+        versions = select(update.c.version).where(update.c.twin_id == twin.c.twin_id)
+        versions = versions.limit(1).correlate_except(update)
+        last = versions.where(update.c.height <= self.view.height).order_by(update.c.version.desc())
+        first = versions.order_by(update.c.version)
+        return func.coalesce(last.scalar_subquery(), first.scalar_subquery() - 1, twin.c.version)
+
+    def _value(self, twin_id: Sql, key: str, pick: Pick) -> Sql:
+        rows = Rows.current(key)
+        picked = pick(rows.table)
+        if self.from_history and is_series(key):
+            earlier = self.sample(twin_id, key.removeprefix(SERIES_PREFIX), pick)
+            picked = case((self.covers(rows.table), picked), else_=earlier)
+        result: Sql = rows.of(twin_id, picked).scalar_subquery()
+        if self.from_history and not is_series(key):
+            result = self.change(
+                twin_id, key, lambda table: case((table.c.json.is_not(None), pick(table)))
+            )
+        if self.view.visibility.whole:
+            return result
+        return case((rights.reads(self.view, twin_id, key), result))
+
+
+def logged_keys(twin_id: str) -> CTE:
+    """Returns the keys that a twin ever had in `changes`, with one step in the index for each."""
+
+    def following(previous: Sql | str) -> Sql:
+        change = schema.changes.alias()
+        query = select(change.c.key).where(change.c.twin_id == twin_id, change.c.key > previous)
+        return query.order_by(change.c.key).limit(1).correlate_except(change).scalar_subquery()
+
+    keys = select(following("").label("key")).cte(recursive=True)
+    return keys.union_all(select(following(keys.c.key)).where(keys.c.key.is_not(None)))
