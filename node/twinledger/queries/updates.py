@@ -5,6 +5,7 @@ signed transactions.
 """
 
 from collections.abc import Container, Iterator, Sequence
+from typing import Final
 
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Receipt
@@ -12,6 +13,9 @@ from twinledger.ledger.transaction import operation_messages
 from twinledger.twins.operations import registry
 from twinledger.v1 import transaction_pb2
 from twinledger.v1 import twin_service_pb2 as pb
+
+WHOLE_BLOCK: Final = 2**32 - 1
+"""The index of a cursor after every transaction of its block."""
 
 
 def updates_of(

@@ -11,13 +11,13 @@ from sqlalchemy import Row, select
 
 from twinledger.client.records.chain import body_of
 from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Event, Outcome, Receipt
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.sql.lookups import clamped
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.v1.operation_pb2 import Operation
@@ -50,7 +50,9 @@ class Transaction:
 
     Attributes:
         code: The node's reason why it had no effect, which no proof covers; None if it had one.
-        operations: As they were signed; empty if the bytes are malformed.
+        failed_operation: The index of the operation that failed, according to the node; or None.
+        operations: As they were signed. Empty if the bytes are malformed, and for a reader who
+            neither signed them nor reads all: a node gives those only the receipt.
         sentences: For each operation, the words that follow its authors (`asked to`, if rejected).
         events: Its effects, one for each operation.
     """
@@ -62,6 +64,7 @@ class Transaction:
     authors: tuple[str, ...]
     outcome: Outcome
     code: str | None
+    failed_operation: int | None
     operations: tuple[Operation, ...]
     sentences: tuple[str, ...]
     events: tuple[Event, ...]
@@ -92,7 +95,7 @@ def height_at(view: View, time_us: int) -> int:
     """Returns the height of the last block at or before a time, or raises OUTSIDE_LEDGER."""
     height = view.scalar(
         select(_BLOCKS.height)
-        .where(_BLOCKS.time_us <= max(INT_MIN, min(time_us, INT_MAX)))
+        .where(_BLOCKS.time_us <= clamped(time_us))
         .order_by(_BLOCKS.time_us.desc(), _BLOCKS.height.desc())
         .limit(1)
     )
@@ -120,7 +123,7 @@ def transactions(
         .limit(limit + 1)
     )
     rows, last = split(rows, limit, lambda row: [row.transaction_index])
-    return paging.page([_transaction(row, summary.time_us) for row in rows], last)
+    return paging.page([_transaction(view, row, summary.time_us) for row in rows], last)
 
 
 def transaction(view: View, transaction_id: bytes) -> Transaction:
@@ -136,7 +139,7 @@ def transaction(view: View, transaction_id: bytes) -> Transaction:
     )
     if row is None or not (view.visibility.whole or _signed_by_own_member(view, row.authors)):
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
-    return _transaction(row, block(view, row.height).time_us)
+    return _transaction(view, row, block(view, row.height).time_us)
 
 
 def _signed_by_own_member(view: View, authors: str) -> bool:
@@ -155,17 +158,20 @@ def _summary(view: View, row: Row[Any]) -> BlockSummary:
     )
 
 
-def _transaction(row: Row[Any], block_time_us: int) -> Transaction:
-    receipt, content = Receipt.decode(row.receipt), body_of(row.signed)
+def _transaction(view: View, row: Row[Any], block_time_us: int) -> Transaction:
+    receipt, authors = Receipt.decode(row.receipt), tuple(row.authors.split())
+    readable = view.visibility.whole or view.reader.identity in authors
+    content = body_of(row.signed) if readable else None
     operations = () if content is None else tuple(content[1].operations)
     return Transaction(
         transaction_id=receipt.transaction_id,
         height=row.height,
         index=row.transaction_index,
         block_time_us=block_time_us,
-        authors=tuple(row.authors.split()),
+        authors=authors,
         outcome=receipt.outcome,
         code=row.code,
+        failed_operation=row.failed_operation,
         operations=operations,
         sentences=tuple(describe(each, done=receipt.committed) for each in operations),
         events=receipt.events,

@@ -5,7 +5,7 @@ from itertools import groupby, islice
 from operator import attrgetter
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Row, Select, bindparam, func, literal, or_, select, tuple_
+from sqlalchemy import BigInteger, Row, Select, bindparam, func, literal, or_, select, true, tuple_
 
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, updates_of_block
@@ -96,7 +96,7 @@ def updates_after(
         view: The view.
         cursor: The last position processed; None only asks for the newest one.
         twin_ids: If given, only these twins.
-        prefix: If given, only twins whose ids begin with it.
+        prefix: If given, only twins whose ids begin with it; with `twin_ids`, those as well.
 
     Raises:
         LedgerError: BAD_TWIN_ID, BAD_REQUEST, HEIGHT_NOT_REACHED or PRUNED.
@@ -128,10 +128,10 @@ def _watched(view: View, twin_ids: Sequence[str], prefix: str) -> list[rights.Sq
     check_limit(max(1, len(twin_ids)), WATCHED_MAX, "the number of twins")
     ids, twin_id = [names.twin_id(each) for each in twin_ids], _UPDATES.twin_id
     # As an expression, the id does not draw the database to the twins' whole histories.
-    named = [(twin_id + "").in_(ids)] if ids else []
+    named: list[rights.Sql] = [(twin_id + "").in_(ids)] if ids else []
     if names.twin_id_prefix(prefix):
         named.append(func.substr(twin_id, 1, len(prefix)) == prefix)
-    return [*named, rights.sees(view, twin_id)]
+    return [or_(*named) if named else true(), rights.sees(view, twin_id)]
 
 
 def _check_cursor(view: View, cursor: Cursor) -> None:
@@ -227,7 +227,8 @@ def _changes(
     )
     query = select(change.version, change.key, change.removed, change.json, old.scalar_subquery())
     query = query.where(change.twin_id == twin_id, change.key.in_(select(logged_keys(twin_id))))
-    query = query.where(change.version.in_(versions)).order_by(change.key)
+    query = query.where(change.version.in_(versions), change.copied_at_height.is_(None))
+    query = query.order_by(change.key)
     for version, key, removed, json, old_json in view.rows(query):
         if key.startswith(RELATIONSHIP_PREFIX) or not (removed or json):
             continue

@@ -128,6 +128,7 @@ def _counts(view: View, agreed: Consortium) -> Counts:
             *readable(series.twin_id, SERIES_PREFIX + series.name)
         )
     )
+    identity, members = schema.identities.c, [member.name for member in agreed.members]
     undecided = select(proposals.number).where(proposals.status == Status.OPEN.value)
     numbers = view.rows(undecided.order_by(proposals.number.desc()).limit(_PROPOSALS_EXAMINED))
     return Counts(
@@ -136,8 +137,8 @@ def _counts(view: View, agreed: Consortium) -> Counts:
         series=series_count,
         samples=int(samples),
         models=count(schema.models),
-        members=len(agreed.members),
-        identities=count(schema.identities, ~schema.identities.c.revoked),
+        members=len(members),
+        identities=count(schema.identities, ~identity.revoked, identity.member.in_(members)),
         open_proposals=sum(consortium.proposal(view, n).status == Status.OPEN for (n,) in numbers),
     )
 

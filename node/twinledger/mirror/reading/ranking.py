@@ -5,7 +5,7 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import Any, Final
 
-from sqlalchemy import Double, Row, Select, case, cast, func, literal, select, union_all
+from sqlalchemy import Double, Select, case, cast, func, literal, select, union_all
 
 from twinledger.mirror.reading import samples
 from twinledger.mirror.reading.answers import RankedTwin, Ranking
@@ -53,9 +53,9 @@ def rank(
     queries = [*_statistics(view, path, where, period)]
     if not queries:
         return Ranking((), 0, view.height)
-    twin_id, key, *parts = union_all(*queries).subquery().c
-    merges = (func.sum, func.min, func.max, func.sum)
-    count, least, greatest, total = (f(part) for f, part in zip(merges, parts, strict=True))
+    twin_id, key, counts, minima, maxima, sums = union_all(*queries).subquery().c
+    count, total = func.sum(counts), func.sum(sums)
+    least, greatest = func.min(minima), func.max(maxima)
     mean = case((func.abs(total) < _TINY, total), else_=total / cast(count, Double))
     figure = dict(zip(Statistic, (count, least, greatest, mean, total), strict=True))[by]
     rows = view.rows(
@@ -86,7 +86,7 @@ def _statistics(view: View, path: str, where: Filter, period: Period) -> Iterato
             )
 
 
-def _ranked(view: View, models: Models, period: Period, row: Row[Any]) -> RankedTwin:
+def _ranked(view: View, models: Models, period: Period, row: Any) -> RankedTwin:
     twin_id, key, count, least, greatest, total, _ = row
     rights.confirm(view, twin_id, [key])
     fields = (Moment.of(view).field(literal(twin_id), name) for name in ("model", "owner"))

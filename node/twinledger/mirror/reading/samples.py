@@ -33,7 +33,7 @@ REPORTS_EXAMINED: Final = 10_000
 _SECOND_US: Final = 1_000_000
 _UNITS_US: Final = {"ms": 1_000, "s": _SECOND_US, "m": 60 * _SECOND_US, "h": HOUR_US, "d": DAY_US}
 _EVERY: Final = re.compile(r"([1-9][0-9]{0,4})(ms|s|m|h|d)")
-_ROUND_LENGTHS_US: Final = tuple(
+_ROUND_LENGTHS_US: Final[tuple[int, ...]] = tuple(
     count * _UNITS_US[unit]
     for unit, counts in {
         "ms": (1, 2, 5, 10, 20, 50, 100, 200, 500),

@@ -14,7 +14,7 @@ from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import fetching, rights, sorting
-from twinledger.mirror.reading.sql.lookups import Moment, Rows, is_series
+from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows, is_series
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 
@@ -104,8 +104,8 @@ def values_at(
 def _point_columns(moment: Moment, twin_id: rights.Sql, key: str) -> list[rights.Sql]:
     """Returns the number, the JSON, the time and the version of a value that exists."""
     if not is_series(key):
-        picks = [*map(attrgetter, ("c.number", "c.json", "c.time_us")), fetching.known_version]
-        return [moment.change(twin_id, key, pick) for pick in picks]
+        picks: list[Pick] = [attrgetter(name) for name in ("c.number", "c.json", "c.time_us")]
+        return [moment.change(twin_id, key, pick) for pick in (*picks, fetching.known_version)]
     rows = Rows.current(key)
     columns = fetching.last_sample_columns(moment, rows.table)
     return [rows.of(twin_id, column).scalar_subquery() for column in columns]

@@ -4,13 +4,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Self
 
-from sqlalchemy import Connection, Executable, Row, select
-from twinledger.mirror.database.state import StoredState
+from sqlalchemy import Connection, Executable, select
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.state import StoredState
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.visibility import Visibility
 
@@ -58,9 +58,7 @@ class View:
             raise LedgerError(Code.IDENTITY_REVOKED, identity)
         if not reader.valid_at(time_us):
             raise LedgerError(Code.IDENTITY_NOT_VALID, identity)
-        visibility = Visibility(state, reader, time_us)
-        first = height + 1 if history_from is None else history_from
-        return cls(connection, visibility, height, height, first)
+        return cls(connection, Visibility(state, reader, time_us), height, height, history_from)
 
     @property
     def reader(self) -> IdentityRecord:
@@ -92,11 +90,11 @@ class View:
         """Returns a twin's newest record. Raises TWIN_NOT_FOUND, also for a hidden twin."""
         return self.visibility.load(names.twin_id(twin_id))
 
-    def rows(self, statement: Executable) -> Sequence[Row[Any]]:
+    def rows(self, statement: Executable) -> Sequence[Any]:
         """Returns all rows of a query."""
         return self.connection.execute(statement).all()
 
-    def row(self, statement: Executable) -> Row[Any] | None:
+    def row(self, statement: Executable) -> Any:
         """Returns the first row of a query, or None."""
         return self.connection.execute(statement).first()
 

@@ -23,9 +23,10 @@ from twinledger.node.calls.methods import (
 from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.services.rendering import summary_message, totals_message, twin_message
-from twinledger.node.services.updates import WHOLE_BLOCK, Sendable, Updates
+from twinledger.node.services.updates import Sendable, Updates
 from twinledger.node.services.watchers import Watcher, Watchers
 from twinledger.queries.trace import MAX_TWINS, Direction, trace
+from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.storage.chain.past import PastLeaves
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader

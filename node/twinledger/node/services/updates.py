@@ -24,8 +24,6 @@ _CACHE_BYTES: Final = 8 << 20
 _BLOCK_BYTES: Final = 1 << 10
 _HISTORY_BYTES: Final = 8 << 20
 """The most bytes of blocks that are read for one page of a history."""
-WHOLE_BLOCK: Final = 2**32 - 1
-"""The index of a cursor after every transaction of its block."""
 
 
 class Sendable(NamedTuple):

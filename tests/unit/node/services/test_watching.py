@@ -20,8 +20,9 @@ from twinledger.ledger.roles import Role
 from twinledger.node.ordering.feed import Feed
 from twinledger.node.services import updates
 from twinledger.node.services.twin_service import TwinService
-from twinledger.node.services.updates import WHOLE_BLOCK, Updates, stored_updates
+from twinledger.node.services.updates import Updates, stored_updates
 from twinledger.node.services.watchers import Watchers
+from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.v1 import twin_service_pb2 as pb
 
 AUDITOR: Any = SimpleNamespace(

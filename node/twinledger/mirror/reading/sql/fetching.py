@@ -4,11 +4,16 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from sqlalchemy import FromClause, Row, and_, case, literal, null, select
+from sqlalchemy import FromClause, Row, and_, case, func, literal, null, select
 
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import Value
-from twinledger.mirror.reading.sql.lookups import RELATIONSHIP_PREFIX, SERIES_PREFIX, Moment
+from twinledger.mirror.reading.sql.lookups import (
+    RELATIONSHIP_PREFIX,
+    SERIES_PREFIX,
+    Moment,
+    original_version,
+)
 from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models import ModelRecord, describing, model_key
@@ -119,12 +124,10 @@ def _column(content: Sql | str, name: str) -> Sql:
 
 
 def known_version(change: FromClause) -> Sql:
-    """Returns the version of a row of `changes`, if it comes from an update that the mirror has."""
-    update = schema.updates.alias()
-    query = select(update.c.version).where(
-        update.c.twin_id == change.c.twin_id, update.c.version == change.c.version
+    """Returns the version whose operation set a row's value; NULL if the mirror lacks it."""
+    return func.coalesce(
+        case((change.c.copied_at_height.is_(None), change.c.version)), original_version(change)
     )
-    return query.correlate_except(update).scalar_subquery()
 
 
 def _value(row: Row[Any], version: int | None) -> Value:

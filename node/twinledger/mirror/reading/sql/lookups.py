@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Self, TypeAlias
 
-from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, select
+from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, select
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.mirror.database import schema
@@ -58,7 +58,8 @@ class Rows(NamedTuple):
             where = table.c.series == key.removeprefix(SERIES_PREFIX)
         else:
             table = schema.changes.alias()
-            where = and_(table.c.key == key, table.c.json.is_not(None))
+            is_new = or_(table.c.copied_at_height.is_(None), original_version(table).is_(None))
+            where = and_(table.c.key == key, table.c.json.is_not(None), is_new)
         return cls(table, and_(where, table.c.height <= view.height) if view.is_past else where)
 
     def order(self) -> list[Sql]:
@@ -118,7 +119,12 @@ class Moment:
         """Returns `pick` of the row in `changes` that counts at this moment, whoever reads."""
         change = schema.changes.alias()
         query = select(pick(change)).where(change.c.twin_id == twin_id, change.c.key == key)
-        query = query.where(change.c.height <= self.view.height)
+        if self.view.is_past:
+            copied_later = func.coalesce(change.c.copied_at_height, 0) > self.view.height
+            query = query.where(
+                change.c.height <= self.view.height,
+                or_(~copied_later, original_version(change).is_(None)),
+            )
         if self.time_us is not None:
             query = query.where(change.c.time_us <= self.time_us).order_by(change.c.time_us.desc())
         query = query.order_by(change.c.version.desc()).limit(1)
@@ -168,6 +174,17 @@ class Moment:
         if self.view.visibility.whole:
             return result
         return case((rights.reads(self.view, twin_id, key), result))
+
+
+def original_version(change: FromClause) -> Sql:
+    """Returns the version of the operation whose value a copied row of `changes` repeats, or NULL.
+
+    A migration that turns an int into a double leaves such a row: no new reading, only a new type.
+    """
+    original = schema.changes.alias()
+    same = [original.c[name] == change.c[name] for name in ("twin_id", "key", "time_us", "height")]
+    query = select(func.max(original.c.version)).where(*same, original.c.copied_at_height.is_(None))
+    return query.correlate_except(original).scalar_subquery()
 
 
 def logged_keys(twin_id: str) -> CTE:

@@ -15,6 +15,7 @@ from typing import Any, Final, Self, TypeAlias
 from sqlalchemy import (
     CompoundSelect,
     FromClause,
+    Integer,
     Select,
     and_,
     case,
@@ -40,18 +41,19 @@ FEW: Final = 20_000
 TEXT_PREFIX: Final = 64
 """The characters of a text that are indexed, and by which texts are sorted."""
 
-COMPARISONS: Final[dict[Operator, Callable[[Sql, object], Sql]]] = {
+COMPARISONS: Final[dict[Operator, Callable[[Any, Any], Any]]] = {
     Operator.EQ: operator.eq,
     Operator.GT: operator.gt,
     Operator.GTE: operator.ge,
     Operator.LT: operator.lt,
     Operator.LTE: operator.le,
 }
+_OR_EQUAL: Final = {Operator.GT: Operator.GTE, Operator.LT: Operator.LTE}
 
 
 def text_prefix(table: FromClause) -> Sql:
     """Returns the indexed part of a value's text. An index matches no bound parameters."""
-    start, length = literal_column("1", type_=None), literal_column(str(TEXT_PREFIX), type_=None)
+    start, length = literal_column("1", Integer), literal_column(str(TEXT_PREFIX), Integer)
     return func.substr(table.c.text, start, length, type_=table.c.text.type)
 
 
@@ -181,9 +183,9 @@ def index_range(table: FromClause, condition: Condition) -> Sql:
     if compare is None:
         return true()
     if not isinstance(operand, bool | str):
-        return compare(table.c.number, float(operand))
+        return and_(compare(table.c.number, float(operand)))
     prefix = _text_of(operand)[:TEXT_PREFIX]
-    or_equal = {operator.gt: operator.ge, operator.lt: operator.le}.get(compare, compare)
+    or_equal = COMPARISONS[_OR_EQUAL.get(condition.operator, condition.operator)]
     return and_(table.c.text.is_not(None), or_equal(text_prefix(table), prefix))
 
 

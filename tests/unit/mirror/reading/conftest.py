@@ -1,0 +1,23 @@
+from collections.abc import Iterator
+
+import pytest
+
+from tests.postgres import DATABASES, empty_database
+from tests.unit.mirror.mirrored import Mirrored
+from tests.unit.mirror.reading.world import World
+
+_LONG = [
+    pytest.param((kind, seed), marks=pytest.mark.full) for kind in DATABASES for seed in range(3, 8)
+]
+
+
+@pytest.fixture(
+    scope="package",
+    params=[*zip(DATABASES, (1, 2), strict=True), *_LONG],
+    ids=lambda pair: f"{pair[0]}-{pair[1]}",
+)
+def world(request: pytest.FixtureRequest) -> Iterator[World]:
+    """A random ledger that tests only read."""
+    kind, seed = request.param
+    with Mirrored(empty_database(request, kind)) as mirrored:
+        yield World(mirrored, seed, thoroughness=1 if seed <= len(DATABASES) else 6)
