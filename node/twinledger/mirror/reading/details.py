@@ -17,6 +17,7 @@ from twinledger.ledger.names import Section, TwinId
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import Link, SeriesSummary, TwinDetail, Value
 from twinledger.mirror.reading.sql import fetching, rights
+from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.lookups import (
     RELATIONSHIP_PREFIX,
     SERIES_PREFIX,
@@ -80,7 +81,11 @@ def _under(parts: Sequence[Value], *prefixes: str) -> list[Value]:
 
 def _earlier_record(moment: Moment, twin: TwinRecord) -> TwinRecord:
     """Returns a twin's record with the own fields and the version of a moment."""
-    view, table, change = moment.view, schema.twins.alias(), schema.changes.alias()
+    view, table, change = (
+        moment.view,
+        alias(schema.twins, "earlier_record"),
+        alias(schema.changes, "earlier_record"),
+    )
     version = view.scalar(select(moment.version(table)).where(table.c.twin_id == twin.twin_id))
     if not version:
         detail = f"{twin.twin_id} was created after height {view.height}"
@@ -97,13 +102,13 @@ def _earlier_record(moment: Moment, twin: TwinRecord) -> TwinRecord:
 
 def _parts(moment: Moment, twin_id: str) -> Iterator[Value]:
     """Yields a twin's properties, last samples and relationships, whoever reads."""
-    series, properties = schema.series.alias(), schema.properties.alias()
+    series, properties = alias(schema.series, "parts"), alias(schema.properties, "parts")
     pairs = [*fetching.last_samples(moment, series, series.c.twin_id == twin_id)]
     if moment.from_history:
         key = logged_keys(twin_id).c.key
         pairs += fetching.past_parts(moment, twin_id, key, key.not_in(_FIELDS))
     else:
-        links = schema.relationships.alias()
+        links = alias(schema.relationships, "parts")
         pairs += fetching.current_properties(moment, properties, properties.c.twin_id == twin_id)
         pairs += fetching.current_links(moment, links, links.c.source_id == twin_id)
     return (value for _, value in pairs)
@@ -143,13 +148,18 @@ def _link(source_id: str, part: Value) -> Link:
 
 def _incoming(moment: Moment, twin_id: str) -> list[Link]:
     """Returns the first readable relationships to a twin, and one more if there are more."""
-    view, links, change = moment.view, schema.relationships.alias(), schema.changes.alias()
+    view, links, change = (
+        moment.view,
+        alias(schema.relationships, "incoming"),
+        alias(schema.changes, "incoming"),
+    )
     key = fetching.link_key(links)
     candidates = select(links.c.source_id, key.label("key")).where(links.c.target_id == twin_id)
     ending = f"/{twin_id}"
     removed = select(change.c.twin_id, change.c.key).where(
         change.c.removed,
-        change.c.key.between(RELATIONSHIP_PREFIX, f"{RELATIONSHIP_PREFIX}~"),
+        change.c.key > RELATIONSHIP_PREFIX,
+        change.c.key < f"{RELATIONSHIP_PREFIX}~",
         func.substr(change.c.key, func.length(change.c.key) - len(ending) + 1) == ending,
     )
     ever = (union(candidates, removed) if moment.from_history else candidates).subquery()

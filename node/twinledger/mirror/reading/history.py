@@ -18,6 +18,7 @@ from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import HistoryEntry, Page, UpdateBatch, ValueChange
 from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit
 from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import RELATIONSHIP_PREFIX, clamped, logged_keys
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
@@ -124,11 +125,11 @@ def updates_after(
     return UpdateBatch(tuple(updates), end, complete=end == newest)
 
 
-def _watched(view: View, twin_ids: Sequence[str], prefix: str) -> list[rights.Sql]:
+def _watched(view: View, twin_ids: Sequence[str], prefix: str) -> list[Sql]:
     check_limit(max(1, len(twin_ids)), WATCHED_MAX, "the number of twins")
     ids, twin_id = [names.twin_id(each) for each in twin_ids], _UPDATES.twin_id
     # As an expression, the id does not draw the database to the twins' whole histories.
-    named: list[rights.Sql] = [(twin_id + "").in_(ids)] if ids else []
+    named: list[Sql] = [(twin_id + "").in_(ids)] if ids else []
     if names.twin_id_prefix(prefix):
         named.append(func.substr(twin_id, 1, len(prefix)) == prefix)
     return [or_(*named) if named else true(), rights.sees(view, twin_id)]
@@ -145,7 +146,7 @@ def _check_cursor(view: View, cursor: Cursor) -> None:
         raise LedgerError(Code.PRUNED, detail)
 
 
-def _pair(cursor: Cursor) -> rights.Sql:
+def _pair(cursor: Cursor) -> Sql:
     return tuple_(literal(cursor.height, BigInteger), literal(cursor.index, BigInteger))
 
 
@@ -217,7 +218,7 @@ def _changes(
     view: View, twin_id: TwinId, versions: Sequence[int]
 ) -> Iterator[tuple[int, ValueChange]]:
     """Yields the readable changes of some versions, by key. Unknown values are left out."""
-    change, earlier = schema.changes.c, schema.changes.alias()
+    change, earlier = schema.changes.c, alias(schema.changes, "changes")
     old = (
         select(earlier.c.json)
         .where(earlier.c.twin_id == twin_id, earlier.c.key == change.key)

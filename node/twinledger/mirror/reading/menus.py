@@ -16,9 +16,9 @@ from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.answers import ModelInUse, Quantity, Span
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import Models, link_key
 from twinledger.mirror.reading.sql.lookups import SERIES_PREFIX
-from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 
@@ -48,7 +48,7 @@ def twins_by_model(view: View) -> list[tuple[str, int]]:
         counts = schema.twin_counts.c
         query = select(counts.model, func.sum(counts.count)).group_by(counts.model)
     else:
-        twin = schema.twins.alias()
+        twin = alias(schema.twins, "twins_by_model")
         query = select(twin.c.model, func.count()).group_by(twin.c.model)
         twin_id = twin.c.twin_id
         query = query.where(twin_id.in_(rights.candidates(view)), rights.sees(view, twin_id))
@@ -106,7 +106,7 @@ def _examined(view: View, where: Filter, twins: int) -> Iterator[tuple[str, Sele
 
 def _holders() -> list[tuple[FromClause, Sql]]:
     """Returns the tables of properties and of series, each with the key of a row."""
-    properties, series = schema.properties.alias(), schema.series.alias()
+    properties, series = alias(schema.properties, "holders"), alias(schema.series, "holders")
     return [
         (properties, properties.c.section + "/" + properties.c.path),
         (series, SERIES_PREFIX + series.c.name),
@@ -124,7 +124,8 @@ def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[int]:
     """Yields the first three and the last plausible time of each readable part of some twins."""
     latest_us = chain.block(view, view.height).time_us + DAY_US
     links, changes, samples = (
-        table.alias() for table in (schema.relationships, schema.changes, schema.samples)
+        alias(table, "outer_times")
+        for table in (schema.relationships, schema.changes, schema.samples)
     )
     (properties, property_key), (series, series_key) = _holders()
     for twin_id, key, log, same_part in (

@@ -18,6 +18,7 @@ from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import Bucket, Chart, Page, Reporters, Sample, Span
 from twinledger.mirror.reading.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, is_series
 from twinledger.mirror.reading.sql.periods import Period, Piece, pieces
@@ -71,7 +72,7 @@ def page(
     key = _readable_key(paging.view, view.twin(twin_id), path)
     if key is None:
         return paging.page([], None)
-    rows, update = Rows.logged(paging.view, key), schema.updates.alias()
+    rows, update = Rows.logged(paging.view, key), alias(schema.updates, "page")
     table, order = rows.table, rows.order()
     authors = select(update.c.authors).where(
         update.c.twin_id == table.c.twin_id, update.c.version == table.c.version
@@ -153,7 +154,7 @@ def reporters(
 
 def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporters:
     """Returns the authors of a key's values in a period, whoever reads."""
-    rows, update = Rows.logged(view, key), schema.updates.alias()
+    rows, update = Rows.logged(view, key), alias(schema.updates, "reporters_in")
     time_us = rows.table.c.time_us
     source = rows.table.c.version if is_series(key) else rows.table.c.authors
     newest = rows.of(twin_id, source).where(period.includes(time_us)).order_by(time_us.desc())

@@ -14,6 +14,7 @@ from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import fetching, rights, sorting
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows, is_series
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
@@ -85,7 +86,7 @@ def values_at(
     """
     check_limit(limit, POINTS_MAX)
     selection, moment = Selection.of(view, where), Moment.of(view, time_us)
-    twin = schema.twins.alias()
+    twin = alias(schema.twins, "values_at")
     if twin_ids is None:
         chosen = selection.of_twins(twin, selection.narrowest(POINTS_MAX))
     else:
@@ -101,7 +102,7 @@ def values_at(
     return dict(sorted(points.items())[:limit])
 
 
-def _point_columns(moment: Moment, twin_id: rights.Sql, key: str) -> list[rights.Sql]:
+def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
     """Returns the number, the JSON, the time and the version of a value that exists."""
     if not is_series(key):
         picks: list[Pick] = [attrgetter(name) for name in ("c.number", "c.json", "c.time_us")]
@@ -114,7 +115,7 @@ def _point_columns(moment: Moment, twin_id: rights.Sql, key: str) -> list[rights
 def _listed(
     view: View, ids: Sequence[str], columns: dict[str, tuple[str, ...]]
 ) -> Iterator[ListedTwin]:
-    moment, twin, models = Moment.of(view), schema.twins.alias(), fetching.Models(view)
+    moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), fetching.Models(view)
     fields = [moment.field(twin.c.twin_id, name) for name in ("model", "owner", "retired")]
     query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
     rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
@@ -133,7 +134,7 @@ def _listed(
 
 def _values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, Value]:
     """Returns the readable values at one key, by twin."""
-    twin = schema.twins.alias()
+    twin = alias(schema.twins, "values")
     if moment.from_history and not is_series(key):
         readable = rights.reads(moment.view, twin.c.twin_id, key)
         return dict(

@@ -6,6 +6,7 @@ moved an order, a count, a page's end or a menu.
 
 import random
 from collections import Counter
+from functools import partial
 from itertools import product
 from typing import Any
 
@@ -148,7 +149,12 @@ def test_a_twin_at_a_height_has_the_readable_records_of_that_height(world: World
             if f"relationship/feeds/{twin_id}" in world.parts(reader, height, each)
         ]
         origins = {u.version: u.origin for u in world.updates if u.twin_id == twin_id}
-        for value in (*detail.properties, *detail.outgoing, *(s.last for s in detail.series)):
+        written: list[Any] = [
+            *detail.properties,
+            *detail.outgoing,
+            *(s.last for s in detail.series),
+        ]
+        for value in written:
             assert value.origin == origin_from_message(origins[value.version or 0])
         assert to_json(detail)["id"] == twin_id
 
@@ -188,15 +194,14 @@ def test_a_hidden_twin_is_refused_like_a_missing_one_by_every_question(world: Wo
     reader, twin_id = next(
         pair for pair in product(READERS, TWINS) if not world.visibility(pair[0]).knows(pair[1])
     )
+    questions: list[Any] = [twins.get, history.of_twin, menus.span]
+    questions += [
+        partial(each, path="flow") for each in (samples.page, samples.chart, samples.reporters)
+    ]
     with world.view(reader) as view:
-        for question, *rest in (
-            [twins.get],
-            [history.of_twin],
-            [menus.span],
-            *([each, "flow"] for each in (samples.page, samples.chart, samples.reporters)),
-        ):
+        for question in questions:
             with pytest.raises(LedgerError) as refusal:
-                question(view, twin_id, *rest)
+                question(view, twin_id)
             assert (refusal.value.code, refusal.value.detail) == (Code.TWIN_NOT_FOUND, twin_id)
 
 
@@ -290,7 +295,7 @@ def test_a_ranking_orders_the_readable_numbers_of_a_period(world: World):
             parse_search(choices.choice(["", "model=a"])),
             choices.choice(["flow", "telemetry/flow"]),
         )
-        expected = []
+        expected: list[Any] = []
         for twin in world.twins(reader, height, where):
             parts = world.parts(reader, height, twin.twin_id)
             key = next((key for key in keys_of(path) if key in parts), "")

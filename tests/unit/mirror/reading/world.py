@@ -161,7 +161,7 @@ class World:
         pick = self._random.choice
         twin_id, time = pick(TWINS), pick([None, self._time(), self._time()])
         value, target = pick([*_VALUES, *_OTHER_VALUES]), pick(TWINS[:3])
-        samples = [(self._time(), pick(_VALUES)) for _ in range(pick([1, 5]))]
+        samples: list[Any] = [(self._time(), pick(_VALUES)) for _ in range(pick([1, 5]))]
         rule = operations.rule(
             pick(_SUBJECTS),
             [pick([Permission.READ] * 5 + [Permission.RELATE])],

@@ -8,13 +8,13 @@ from sqlalchemy import FromClause, Row, and_, case, func, literal, null, select
 
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import Value
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import (
     RELATIONSHIP_PREFIX,
     SERIES_PREFIX,
     Moment,
     original_version,
 )
-from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models import ModelRecord, describing, model_key
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -57,7 +57,7 @@ def past_parts(
     version = moment.change(twin_id, key, lambda table: table.c.version)
     pairs = select(_column(twin_id, "twin_id"), _column(key, "key"), version.label("version"))
     wanted = pairs.where(*where).cte().prefix_with("MATERIALIZED")
-    change = schema.changes.alias()
+    change = alias(schema.changes, "past_parts")
     same = and_(*(change.c[name] == wanted.c[name] for name in ("twin_id", "key", "version")))
     query = select(change, known_version(change).label("known")).select_from(
         wanted.outerjoin(change, same)
@@ -76,7 +76,10 @@ def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tupl
     wanted = select(table.c.twin_id, table.c.name, *last_sample_columns(moment, table))
     wanted = wanted.add_columns(*(table.c[name] for name in _ORIGIN))
     series = wanted.where(where).cte().prefix_with("MATERIALIZED")
-    update, transaction = schema.updates.alias(), schema.transactions.alias()
+    update, transaction = (
+        alias(schema.updates, "last_samples"),
+        alias(schema.transactions, "last_samples"),
+    )
     joined = series.outerjoin(
         update, and_(*(update.c[name] == series.c[name] for name in ("twin_id", "version")))
     ).outerjoin(

@@ -13,7 +13,7 @@ from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, sel
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.sql import rights
-from twinledger.mirror.reading.sql.rights import Sql
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 
@@ -35,29 +35,29 @@ def clamped(time_us: int) -> int:
 
 
 class Rows(NamedTuple):
-    """A new alias of a table, and the condition that leaves the rows of one key."""
+    """An alias of a table, and the condition that leaves the rows of one key."""
 
     table: FromClause
     where: Sql
 
     @classmethod
-    def current(cls, key: str) -> Self:
+    def current(cls, key: str, role: str = "current") -> Self:
         """Returns the rows of a property or series in the state tables, one for each twin."""
         section, _, path = key.partition("/")
         if is_series(key):
-            table = schema.series.alias()
+            table = alias(schema.series, role)
             return cls(table, table.c.name == path)
-        table = schema.properties.alias()
+        table = alias(schema.properties, role)
         return cls(table, and_(table.c.path == path, table.c.section == section))
 
     @classmethod
     def logged(cls, view: View, key: str) -> Self:
         """Returns every value that twins had at a property or series, up to the view's height."""
         if is_series(key):
-            table = schema.samples.alias()
+            table = alias(schema.samples, "logged")
             where = table.c.series == key.removeprefix(SERIES_PREFIX)
         else:
-            table = schema.changes.alias()
+            table = alias(schema.changes, "logged")
             is_new = or_(table.c.copied_at_height.is_(None), original_version(table).is_(None))
             where = and_(table.c.key == key, table.c.json.is_not(None), is_new)
         return cls(table, and_(where, table.c.height <= view.height) if view.is_past else where)
@@ -111,13 +111,13 @@ class Moment:
         if self.from_history:
             text = self.change(twin_id, name, lambda table: table.c.text)
             return text == "true" if name == "retired" else text
-        twin = schema.twins.alias()
+        twin = alias(schema.twins, "field")
         query = select(twin.c[name]).where(twin.c.twin_id == twin_id)
         return query.correlate_except(twin).scalar_subquery()
 
     def change(self, twin_id: Sql | str, key: Sql | str, pick: Pick) -> Sql:
         """Returns `pick` of the row in `changes` that counts at this moment, whoever reads."""
-        change = schema.changes.alias()
+        change = alias(schema.changes, "change")
         query = select(pick(change)).where(change.c.twin_id == twin_id, change.c.key == key)
         if self.view.is_past:
             copied_later = func.coalesce(change.c.copied_at_height, 0) > self.view.height
@@ -132,7 +132,7 @@ class Moment:
 
     def sample(self, twin_id: Sql, name: Sql | str, pick: Pick) -> Sql:
         """Returns `pick` of the row in `samples` that counts at this moment, whoever reads."""
-        sample = schema.samples.alias()
+        sample = alias(schema.samples, "sample")
         rows = Rows(sample, and_(sample.c.series == name, sample.c.height <= self.view.height))
         query = rows.of(twin_id, pick(sample))
         if self.time_us is not None:
@@ -153,7 +153,7 @@ class Moment:
         """Returns the version that a row of `twins` had at the view's height."""
         if not self.view.is_past:
             return twin.c.version
-        update = schema.updates.alias()
+        update = alias(schema.updates, "version")
         versions = select(update.c.version).where(update.c.twin_id == twin.c.twin_id)
         versions = versions.limit(1).correlate_except(update)
         last = versions.where(update.c.height <= self.view.height).order_by(update.c.version.desc())
@@ -161,7 +161,7 @@ class Moment:
         return func.coalesce(last.scalar_subquery(), first.scalar_subquery() - 1, twin.c.version)
 
     def _value(self, twin_id: Sql, key: str, pick: Pick) -> Sql:
-        rows = Rows.current(key)
+        rows = Rows.current(key, "lookup")
         picked = pick(rows.table)
         if self.from_history and is_series(key):
             earlier = self.sample(twin_id, key.removeprefix(SERIES_PREFIX), pick)
@@ -181,7 +181,7 @@ def original_version(change: FromClause) -> Sql:
 
     A migration that turns an int into a double leaves such a row: no new reading, only a new type.
     """
-    original = schema.changes.alias()
+    original = alias(schema.changes, "original_version")
     same = [original.c[name] == change.c[name] for name in ("twin_id", "key", "time_us", "height")]
     query = select(func.max(original.c.version)).where(*same, original.c.copied_at_height.is_(None))
     return query.correlate_except(original).scalar_subquery()
@@ -191,7 +191,7 @@ def logged_keys(twin_id: str) -> CTE:
     """Returns the keys that a twin ever had in `changes`, with one step in the index for each."""
 
     def following(previous: Sql | str) -> Sql:
-        change = schema.changes.alias()
+        change = alias(schema.changes, "following")
         query = select(change.c.key).where(change.c.twin_id == twin_id, change.c.key > previous)
         return query.order_by(change.c.key).limit(1).correlate_except(change).scalar_subquery()
 

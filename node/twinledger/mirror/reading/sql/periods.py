@@ -12,8 +12,8 @@ from sqlalchemy import and_, func
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.database import schema
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import SERIES_PREFIX, Rows, clamped, is_series
-from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.view import View
 from twinledger.twins.operations.telemetry import SAMPLE_MAGNITUDE_MAX
 from twinledger.twins.totals import HOUR_US
@@ -95,7 +95,7 @@ def _of_values(view: View, key: str, period: Period) -> Piece:
 
 
 def _of_totals(key: str, period: Period, name: str) -> Piece:
-    table = schema.totals.alias()
+    table = alias(schema.totals, "of_totals")
     where = and_(table.c.series == key.removeprefix(SERIES_PREFIX), table.c.period == name)
     statistics = (
         func.sum(table.c.numbers),

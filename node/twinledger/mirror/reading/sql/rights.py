@@ -6,10 +6,9 @@ Tests compare the two on random policies, and `confirm` gives the node's own cod
 """
 
 from collections.abc import Iterable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from sqlalchemy import (
-    ColumnElement,
     CompoundSelect,
     FromClause,
     and_,
@@ -23,10 +22,9 @@ from sqlalchemy import (
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import WHOLE_TWIN, subjects_of, upwards
-
-Sql: TypeAlias = ColumnElement[Any]
 
 _GRANT: Final = "grant"
 
@@ -35,7 +33,7 @@ def reads(view: View, twin_id: Sql, key: str | Sql) -> Sql:
     """Returns the condition that the reader may read a key of a twin."""
     if view.visibility.whole:
         return true()
-    rule, twin = schema.rules.alias(), schema.twins.alias()
+    rule, twin = alias(schema.rules, "reads"), alias(schema.twins, "reads")
     if isinstance(key, str):
         covers: Sql = rule.c.path.in_([*upwards(key)])
     else:
@@ -60,7 +58,7 @@ def sees(view: View, twin_id: Sql) -> Sql:
     """Returns the condition that the reader may read any part of a twin."""
     if view.visibility.whole:
         return true()
-    rule = schema.rules.alias()
+    rule = alias(schema.rules, "sees")
     granted = (
         select(rule.c.path)
         .where(rule.c.twin_id == twin_id, _applies(view, rule))
@@ -73,7 +71,7 @@ def sees(view: View, twin_id: Sql) -> Sql:
 
 def candidates(view: View) -> CompoundSelect[Any]:
     """Returns a query by indexes for ids that include all that a restricted reader sees."""
-    rule, twin = schema.rules.alias(), schema.twins.alias()
+    rule, twin = alias(schema.rules, "candidates"), alias(schema.twins, "candidates")
     return union_all(
         select(twin.c.twin_id).where(twin.c.owner == view.reader.member),
         select(rule.c.twin_id).where(_applies(view, rule), rule.c.effect == _GRANT),

@@ -29,8 +29,8 @@ from sqlalchemy import (
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.filters import Condition, Filter, Operator, keys_of
 from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
-from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.view import View
 
 Ids: TypeAlias = Select[Any] | CompoundSelect[Any]
@@ -102,7 +102,7 @@ class Selection:
 
     def ids(self) -> Select[Any]:
         """Returns a query for the ids."""
-        twin = schema.twins.alias()
+        twin = alias(schema.twins, "ids")
         return select(twin.c.twin_id).where(self.of_twins(twin, self.narrowest(FEW)))
 
     def of_twins(self, twin: FromClause, narrowest: Ids | None) -> Sql:
@@ -131,7 +131,7 @@ class Selection:
     def narrowest(self, few: int) -> Ids | None:
         """Returns the shortest query by index that includes all, if it has under `few` rows."""
         if self.changed:
-            update = schema.updates.alias()
+            update = alias(schema.updates, "narrowest")
             return select(update.c.twin_id).where(update.c.height > self.view.height)
         best = None
         for superset in self.supersets():
@@ -148,9 +148,9 @@ class Selection:
             return queries
         for condition in self.where.conditions:
             if condition.operator is not Operator.EXISTS or condition.operand:
-                rows = map(Rows.current, self.keys(condition.path))
+                rows = (Rows.current(key, "indexed") for key in self.keys(condition.path))
                 queries.append(union_all(*(_indexed_ids(each, condition) for each in rows)))
-        twin = schema.twins.alias()
+        twin = alias(schema.twins, "supersets")
         indexed = [(name, wanted) for name, wanted in self._fields() if name != "retired"]
         return queries + [select(twin.c.twin_id).where(twin.c[n] == text) for n, text in indexed]
 
@@ -171,7 +171,7 @@ class Selection:
         return self.view.row(query) is not None
 
     def _last_update_height(self, twin_id: Sql) -> Sql:
-        update = schema.updates.alias()
+        update = alias(schema.updates, "last_update_height")
         query = select(update.c.height).where(update.c.twin_id == twin_id)
         query = query.order_by(update.c.version.desc()).limit(1).correlate_except(update)
         return func.coalesce(query.scalar_subquery(), 0)

@@ -15,8 +15,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.filters import Condition, Filter, Operator, keys_of
 from twinledger.mirror.reading.sql import rights, selecting
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Rows
-from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.sql.selecting import Ids, Selection
 from twinledger.mirror.reading.view import View
 
@@ -112,7 +112,7 @@ class _Search:
         selection, keys = self.selection, self.selection.keys(path)
         moment, narrowest = selection.moment, selection.narrowest(FEW_TO_SORT)
         if narrowest is not None or moment.from_history:
-            twin = schema.twins.alias()
+            twin = alias(schema.twins, "by_value")
             key = moment.value(twin.c.twin_id, keys, stage.pick)
             yield select(key.label("key"), twin.c.twin_id).where(
                 selection.of_twins(twin, narrowest), key.is_not(None)
@@ -132,7 +132,7 @@ class _Search:
             )
 
     def _by_id(self, after: str | None, limit: int) -> list[str]:
-        selection, twin = self.selection, schema.twins.alias()
+        selection, twin = self.selection, alias(schema.twins, "by_id")
         twin_id, narrowest = twin.c.twin_id, selection.narrowest(selecting.FEW)
         query = select(twin_id).where(
             self._without_key(twin_id), selection.of_twins(twin, narrowest)
