@@ -162,6 +162,7 @@ class World:
         twin_id, time = pick(TWINS), pick([None, self._time(), self._time()])
         value, target = pick([*_VALUES, *_OTHER_VALUES]), pick(TWINS[:3])
         samples: list[Any] = [(self._time(), pick(_VALUES)) for _ in range(pick([1, 5]))]
+        samples.sort(key=lambda pair: pair[0])
         rule = operations.rule(
             pick(_SUBJECTS),
             [pick([Permission.READ] * 5 + [Permission.RELATE])],
@@ -175,9 +176,7 @@ class World:
             (8, operations.update_twin(twin_id, delete=["flow"], observed_at=time)),
             (
                 20,
-                operations.record(
-                    twin_id, {pick(["flow", "flow", "level"]): sorted(samples, key=lambda s: s[0])}
-                ),
+                operations.record(twin_id, {pick(["flow", "flow", "level"]): samples}),
             ),
             (10, operations.relate(twin_id, "feeds", target, observed_at=time)),
             (10, operations.unrelate(twin_id, "feeds", target, observed_at=time)),
