@@ -23,6 +23,7 @@ from sqlalchemy import (
     MetaData,
     Table,
     Text,
+    true,
     text,
 )
 
@@ -273,6 +274,13 @@ changes: Final = _table(
     *_origin(may_be_unknown=True),
     Column("copied_at_height", BigInteger),  # if it comes from a record, not from an operation
     Index("changes_by_time", "twin_id", "key", "time_us", "version"),
+)
+# For graphs of the past. Each condition is spelled as queries spell it, or it would not be used.
+Index(
+    "changes_removed",
+    changes.c.key,
+    sqlite_where=changes.c.removed == true(),
+    postgresql_where=changes.c.removed,
 )
 samples: Final = _table(
     "samples",

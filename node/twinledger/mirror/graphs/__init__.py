@@ -4,5 +4,6 @@ Only the part of the network that a question needs is loaded, and only what the 
 see. ``docs/graphs.md`` describes the questions for users.
 
 Read in this order: `answers` (the limits of a question, and its result), `questions`, `loading`
-(level by level from the tables), then `formats` (GraphML and SVG) and `layout`.
+(level by level from the tables), then `formats` (GraphML and SVG) and `layout`. The explorer's map
+takes its content from `maps` and `coordinates`.
 """

@@ -145,6 +145,11 @@ class Graph:
         return f"{_TITLES[self.question]} {self.twin_id}"
 
     @property
+    def file_stem(self) -> str:
+        """A name for its files, without an ending."""
+        return "-".join(filter(None, (self.question, self.twin_id))).replace(":", "-")
+
+    @property
     def others(self) -> tuple[TracedTwin, ...]:
         """The twins, without the one that the question was about."""
         return tuple(twin for twin in self.twins if twin.id != self.twin_id)

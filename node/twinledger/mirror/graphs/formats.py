@@ -59,7 +59,7 @@ _MEDIA_TYPES: Final = {
 def written(graph: Graph, form: Format) -> bytes:
     """Returns an answer as the content of a file."""
     if form is Format.JSON:
-        return json.dumps(to_json(graph)).encode()
+        return json.dumps(to_json(graph), separators=(",", ":")).encode() + b"\n"
     return graphml(graph) if form is Format.GRAPHML else picture(graph).encode()
 
 

@@ -3,23 +3,27 @@
 A relationship counts only if the reader may read it and may see both of its twins. Hidden ones
 use up no limit but time, so that a cut answer does not betray them.
 
-The past needs no replay. A relationship existed at a moment if the table `relationships` has it
-from before that moment, or if `changes` shows that it was removed only afterwards.
+The past needs no replay. A relationship that existed at some moment either still exists or has been
+removed, so only those are looked up in `changes`.
 """
 
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Flag, auto
+from itertools import chain
 from typing import Any, Final, Self, TypeAlias
 
-from sqlalchemy import ColumnElement, FromClause, Select, and_, bindparam, func, select, true
+from sqlalchemy import Select, bindparam, func, literal, select
 
-from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.graphs import answers
 from twinledger.mirror.graphs.answers import Cut, Scope
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.fetching import link_key
+from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import RELATIONSHIPS
 
@@ -57,15 +61,17 @@ class Search:
         self.edges: dict[Edge, None] = {}
         self.cut: Cut | None = None
         self._deadline = time.monotonic() + answers.SECONDS_MAX
-        self._past = scope.time_us is not None or view.is_past
+        self._moment = Moment.of(view, scope.time_us)
         self._former: dict[tuple[int, str], list[Edge]] = defaultdict(list)
-        for edge in self._removed_since() if self._past else ():
+        for edge in self._removed() if self._moment.from_history else ():
             for end in (_SOURCE, _TARGET):
                 self._former[end, edge[end]].append(edge)
 
     def require(self, twin_id: str) -> None:
-        """Raises TWIN_NOT_FOUND unless the reader may see a twin."""
-        if not self.view.visibility.knows(names.twin_id(twin_id)):
+        """Raises TWIN_NOT_FOUND unless the reader may see a twin, and it existed at the height."""
+        self.view.twin(twin_id)
+        model = Moment.of(self.view).field(literal(twin_id), "model")
+        if self.view.is_past and self.view.scalar(select(model)) is None:
             raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
 
     def walk(self, start: str, direction: Direction, until: str | None = None) -> Self:
@@ -84,9 +90,14 @@ class Search:
     def load_all(self) -> Self:
         """Loads every relationship, up to the scope's limits."""
         former = sorted({edge for edges in self._former.values() for edge in edges})
-        self._take(self._visible(self._rows(self._current().order_by(*_TABLE.primary_key))), 0)
-        if not self.cut:
-            self._take(self._visible(former), 0)
+        current = self._rows(self._current().order_by(*_TABLE.primary_key))
+        self._take(chain(current, self._visible(former)), 0)
+        return self
+
+    def load_around(self, twin_ids: Sequence[str]) -> Self:
+        """Loads the relationships of twins that the reader may see, in both directions."""
+        self.depths = dict.fromkeys(twin_ids, 0)
+        self._take(self._leaving(twin_ids, Direction.BOTH), 1)
         return self
 
     def names_leaving(self, twin_id: str) -> tuple[str, ...]:
@@ -104,9 +115,11 @@ class Search:
         return set(self.depths) if self._late() else supplied
 
     def models(self, twin_ids: Sequence[str]) -> dict[str, str]:
-        """Returns the models that twins have now."""
-        table = schema.twins
-        query = select(table.c.twin_id, table.c.model).where(_among(table.c.twin_id))
+        """Returns the models of twins."""
+        twin = schema.twins.c
+        earlier = func.coalesce(self._moment.field(twin.twin_id, "model"), twin.model)
+        model = earlier if self._moment.from_history else twin.model
+        query = select(twin.twin_id, model).where(_among(twin.twin_id))
         return {
             twin_id: model
             for batch in _batches(twin_ids)
@@ -140,21 +153,16 @@ class Search:
             order = columns if end == _SOURCE else columns[::-1]
             query = self._current().where(_among(columns[end])).order_by(*order)
             for batch in _batches(level):
-                yield from self._visible(self._rows(query, ids=batch))
+                yield from self._rows(query, ids=batch)
                 if self._former:
                     former = (e for twin in batch for e in self._former.get((end, twin), ()))
                     yield from self._visible(former)
-                if self.cut is Cut.TIME and self._late():
+                if self._late():
                     return
 
     def _visible(self, edges: Iterable[Edge]) -> Iterator[Edge]:
-        visibility = self.view.visibility
-        whole = visibility.whole
-        for edge in edges:
-            if self._late():
-                return
-            if whole or visibility.follows(*edge):
-                yield edge
+        """Yields the former relationships whose targets are visible, which SQL has not checked."""
+        return (edge for edge in edges if self.view.visibility.follows(*edge))
 
     def _late(self) -> bool:
         """Returns whether the time is up, and notes that as the cut."""
@@ -167,52 +175,44 @@ class Search:
         options = {"yield_per": _BATCH}
         with self.view.connection.execute(query, parameters, execution_options=options) as result:
             for rows in result.partitions():
+                if self._late():
+                    return
                 yield from map(tuple, rows)
 
     def _current(self) -> Select[Any, Any, Any]:
-        """Returns the query for the relationships that existed at the moment, and still do."""
-        query = select(_TABLE.c.source_id, _TABLE.c.name, _TABLE.c.target_id)
-        if self.scope.names:
-            query = query.where(_TABLE.c.name.in_(self.scope.names))
-        if self._past:
-            time_us = func.coalesce(_TABLE.c.observed_at_us, _TABLE.c.block_time_us)
-            query = query.where(self._reached(_TABLE, time_us))
-        return query
+        """Returns the query for the relationships that count and still exist."""
+        source, name, target = _TABLE.c.source_id, _TABLE.c.name, _TABLE.c.target_id
+        query = select(source, name, target).where(*self._counts(source, link_key(_TABLE), target))
+        return query.where(name.in_(self.scope.names)) if self.scope.names else query
 
-    def _removed_since(self) -> Iterator[Edge]:
-        """Yields the relationships that existed at the moment, and were removed afterwards."""
-        removal, earlier = schema.changes, schema.changes.alias()
-        was_absent = (
-            select(earlier.c.removed)
-            .where(earlier.c.twin_id == removal.c.twin_id, earlier.c.key == removal.c.key)
-            .where(self._reached(earlier, earlier.c.time_us))
-            .order_by(earlier.c.version.desc())
-            .limit(1)
-            .scalar_subquery()
-        )
-        query = (
-            select(removal.c.twin_id, removal.c.key)
-            .where(
-                removal.c.removed, removal.c.key.between(f"{RELATIONSHIPS}/", f"{RELATIONSHIPS}0")
-            )
-            .where(~self._reached(removal, removal.c.time_us), ~was_absent)
-            .limit(answers.RELATIONSHIPS_MAX)
-        )
-        rows = self.view.connection.execute(query).all()
-        if len(rows) == answers.RELATIONSHIPS_MAX:
-            self.cut = Cut.RELATIONSHIPS
-        for source, key in sorted(set(rows)):
+    def _removed(self) -> Iterator[Edge]:
+        """Yields the relationships that count and were removed at some time."""
+        change = schema.changes.c
+        query = select(change.twin_id, change.key).distinct().where(change.removed)
+        # "0" follows "/", so these are the keys with that prefix.
+        query = query.where(change.key > f"{RELATIONSHIPS}/", change.key < f"{RELATIONSHIPS}0")
+        if self.scope.time_us is None:
+            query = query.where(change.height > self.view.height)
+        query = query.where(*self._counts(change.twin_id, change.key))
+        rows = self.view.rows(query.limit(answers.RELATIONSHIPS_MAX + 1))
+        if len(rows) > answers.RELATIONSHIPS_MAX:
+            raise LedgerError(Code.QUESTION_TOO_SLOW, "too many relationships were removed since")
+        for source, key in sorted(map(tuple, rows)):
             _, name, target = key.split("/", 2)
             if not self.scope.names or name in self.scope.names:
                 yield source, name, target
 
-    def _reached(self, table: FromClause, time_us: ColumnElement[int]) -> ColumnElement[bool]:
-        """Returns the condition that a row was written at the moment or before it."""
-        in_time = true() if self.scope.time_us is None else time_us <= self.scope.time_us
-        return and_(table.c.height <= self.view.height, in_time)
+    def _counts(self, source: Sql, key: Sql, target: Sql | None = None) -> Iterator[Sql]:
+        """Yields the conditions that a relationship is visible and existed at the moment."""
+        if not self.view.visibility.whole:
+            yield rights.reads(self.view, source, key)
+            if target is not None:
+                yield rights.sees(self.view, target)
+        if self._moment.from_history:
+            yield ~self._moment.change(source, key, lambda change: change.c.removed)
 
 
-def _among(column: ColumnElement[str]) -> ColumnElement[bool]:
+def _among(column: Sql) -> Sql:
     return column.in_(bindparam("ids", expanding=True))
 
 

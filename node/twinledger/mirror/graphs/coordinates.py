@@ -1,0 +1,103 @@
+"""Finds the coordinates of twins among their values.
+
+Coordinates are two numbers named `x` and `y`, or `longitude` and `latitude` (`lon`, `lng`, `lat`),
+as properties, as series or as the fields of one value; or they are a GeoJSON point, as DTDL's
+schema `point` prescribes.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Final
+
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.mirror.graphs.layout import Point
+from twinledger.mirror.reading import twins
+from twinledger.mirror.reading.answers import Quantity
+from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.view import View
+
+_PLANE: Final = ("x", "y")
+_PAIRS: Final = (("longitude", "latitude"), ("lon", "lat"), ("lng", "lat"), _PLANE)
+_EXAMINED_MAX: Final = 40
+"""Of how many properties and series that are not numbers a value is examined for coordinates."""
+_SOURCES_MAX: Final = 4
+_LIKELY: Final = ("loc", "pos", "geo", "coord", "gps", "point")
+_FARTHEST: Final = 1e15
+_LONGITUDE_MAX, _LATITUDE_MAX = 180, 90
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """The keys of two numbers, or of one value that holds both."""
+
+    keys: tuple[str, ...]
+    geographic: bool
+
+    def read(
+        self,
+        view: View,
+        where: Filter,
+        limit: int,
+        twin_ids: Sequence[str] | None = None,
+        time_us: int | None = None,
+    ) -> dict[str, Point]:
+        """Returns the coordinates by twin id. Values that are no coordinates are left out."""
+        first = twins.values_at(
+            view, self.keys[0], where, time_us=time_us, limit=limit, twin_ids=twin_ids
+        )
+        if len(self.keys) == 1:
+            pairs = {twin: _unpacked(each.value) for twin, each in first.items()}
+        else:
+            second = twins.values_at(view, self.keys[1], time_us=time_us, twin_ids=list(first))
+            pairs = {t: (first[t].value, e.value, self.geographic) for t, e in second.items()}
+        points = {t: _point(*pair) for t, pair in pairs.items() if pair[2] == self.geographic}
+        return {twin: point for twin, point in points.items() if point}
+
+
+def sources(view: View, quantities: Sequence[Quantity], where: Filter = EVERY_TWIN) -> list[Source]:
+    """Returns where twins keep their coordinates."""
+    return list(islice(_sources(view, quantities, where), _SOURCES_MAX))
+
+
+def _sources(view: View, quantities: Sequence[Quantity], where: Filter) -> Iterator[Source]:
+    numbers = {each.key.lower(): each.key for each in quantities if each.numeric}
+    for lowered, key in numbers.items():
+        parent, _, name = lowered.rpartition("/")
+        for pair in _PAIRS:
+            if name == pair[0] and (partner := numbers.get(f"{parent}/{pair[1]}")):
+                yield Source((key, partner), pair != _PLANE)
+    others = [each.key for each in quantities if not each.numeric]
+    others.sort(key=lambda key: not any(word in key.lower() for word in _LIKELY))
+    for key in others[:_EXAMINED_MAX]:
+        for example in twins.values_at(view, key, where, limit=3).values():
+            x, y, geographic = _unpacked(example.value)
+            if _point(x, y, geographic):
+                yield Source((key,), geographic)
+                break
+
+
+def _unpacked(value: CanonicalValue) -> tuple[CanonicalValue, CanonicalValue, bool]:
+    """Returns the two coordinates in a value, or two Nones, and whether they are geographic."""
+    match value:
+        case {"type": "Point", "coordinates": [longitude, latitude, *_]}:
+            return longitude, latitude, True
+        case dict():
+            fields = {name.lower(): each for name, each in value.items()}
+            for pair in _PAIRS:
+                if fields.keys() >= set(pair):
+                    return fields[pair[0]], fields[pair[1]], pair != _PLANE
+    return None, None, False
+
+
+def _point(x: CanonicalValue, y: CanonicalValue, geographic: bool) -> Point | None:
+    first, second = number_in(x), number_in(y)
+    if first is None or second is None:
+        return None
+    x_max, y_max = (_LONGITUDE_MAX, _LATITUDE_MAX) if geographic else (_FARTHEST, _FARTHEST)
+    return (first, second) if abs(first) <= x_max and abs(second) <= y_max else None
+
+
+def number_in(value: CanonicalValue) -> float | None:
+    """Returns an int or a double as a float, and None for any other value."""
+    return float(value) if type(value) is int or type(value) is float else None

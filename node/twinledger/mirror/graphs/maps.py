@@ -1,0 +1,227 @@
+"""Decides what a map shows: dots and lines, and the numbers that colour them at a time.
+
+The twins and relationships are always today's. Values follow the time, and so do positions if
+they have changed.
+"""
+
+import math
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from twinledger.mirror.graphs import coordinates, layout
+from twinledger.mirror.graphs.answers import Scope
+from twinledger.mirror.graphs.coordinates import Source
+from twinledger.mirror.graphs.layout import Link, Point
+from twinledger.mirror.graphs.loading import Edge, Search
+from twinledger.mirror.reading import menus, twins
+from twinledger.mirror.reading.answers import Quantity, Span
+from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.view import View
+
+DOTS_MAX: Final = 1_000
+LINES_MAX: Final = 2_000
+"""The most twins that are drawn as lines, and the most plain relationships."""
+_NEIGHBOURS_MAX: Final = 10_000
+_CANDIDATES_MAX: Final = 30
+_EXAMPLES: Final = 100
+_MOMENTS: Final = 8
+_OUTLIERS: Final = 0.01
+_LARGEST: Final = 1e300
+_GOLDEN: Final = (math.sqrt(5) - 1) / 2
+
+
+@dataclass(frozen=True, slots=True)
+class Map:
+    """The twins of a map.
+
+    Attributes:
+        dots: The position of each twin that is a dot. North and y point up.
+        lines: The two dots of each twin that lies between them.
+        links: The pairs of dots that are directly related.
+        models: The model of each dot and line.
+        sources: Where the positions come from; empty if they were computed.
+        extent: The lower left and the upper right corner of the positions over time.
+        moving: Whether positions change with time.
+        unplaced: How many twins match the filter but are not drawn, counted up to 10,000.
+        cut: Whether a limit left twins or relationships out.
+        quantities: The numbers by which it can be coloured.
+        span: The times of all values; None without any.
+    """
+
+    dots: dict[str, Point]
+    lines: dict[str, Link]
+    links: tuple[Link, ...]
+    models: dict[str, str]
+    sources: tuple[Source, ...]
+    extent: tuple[Point, Point]
+    moving: bool
+    unplaced: int
+    cut: bool
+    quantities: tuple[Quantity, ...]
+    span: Span | None
+
+    @property
+    def twin_ids(self) -> list[str]:
+        """The dots, then the lines."""
+        return [*self.dots, *self.lines]
+
+    @property
+    def geographic(self) -> bool:
+        """Whether positions are longitudes and latitudes."""
+        return any(source.geographic for source in self.sources)
+
+
+@dataclass(frozen=True, slots=True)
+class Scale:
+    """The round numbers between which nearly all values of a quantity lie, at all times."""
+
+    quantity: Quantity
+    low: float
+    high: float
+
+    def part(self, number: float) -> float:
+        """Returns 0 for `low` and less, 1 for `high` and more, and the share between them."""
+        return (min(max(number, self.low), self.high) - self.low) / (self.high - self.low)
+
+    def strength(self, number: float) -> float:
+        """Returns a number's size from 0 to 1, whatever its sign."""
+        return min(1, abs(number) / max(abs(self.low), abs(self.high)))
+
+
+def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
+    """Returns the map of the twins that match a filter, and of the twins between them."""
+    where = replace(where, retired=bool(where.retired))
+    quantities, span = menus.quantities(view), menus.span(view)
+    every_source = coordinates.sources(view, quantities, where)
+    sources, dots = _placed(view, where, every_source)
+    ids = sorted(dots) or [twin.id for twin in twins.page(view, where, limit=DOTS_MAX).items]
+    total = twins.count(view, where)
+    cut = len(ids) > DOTS_MAX if dots else total > DOTS_MAX
+    ids = ids[:DOTS_MAX]
+    search = Search(view, Scope(twins=_NEIGHBOURS_MAX)).load_around(ids)
+    models = search.models(list(search.depths))
+    chosen = set(ids)
+    links = sorted({(s, t) for s, _, t in search.edges if s != t and {s, t} <= chosen})
+    lines = _lines(search.edges, chosen, models) if dots else {}
+    cut = cut or search.cut is not None or max(len(lines), len(links)) > LINES_MAX
+    lines = dict(sorted(lines.items())[:LINES_MAX])
+    dots = {twin: dots[twin] for twin in ids} if dots else layout.radial(ids, links)
+    earlier = [positions(view, sources, ids, time_us) for time_us in _moments(span)]
+    used = {key for source in every_source for key in source.keys}
+    return Map(
+        dots,
+        lines,
+        tuple(links[:LINES_MAX]),
+        {twin: models[twin] for twin in (*dots, *lines)},
+        sources,
+        _extent([point for each in (dots, *earlier) for point in each.values()]),
+        any(point != dots[twin] for each in earlier for twin, point in each.items()),
+        max(0, total - len(dots) - len(lines)),
+        cut,
+        tuple(each for each in quantities if each.numeric and each.key not in used),
+        span,
+    )
+
+
+def _placed(
+    view: View, where: Filter, sources: Sequence[Source]
+) -> tuple[tuple[Source, ...], dict[str, Point]]:
+    """Returns the geographic or the plane coordinates, whichever more twins have."""
+    best: tuple[tuple[Source, ...], dict[str, Point]] = (), {}
+    for geographic in (True, False):
+        alike = tuple(source for source in sources if source.geographic == geographic)
+        dots = {t: p for each in alike for t, p in each.read(view, where, DOTS_MAX + 1).items()}
+        if len(dots) > len(best[1]):
+            best = alike, dots
+    return best
+
+
+def _lines(
+    edges: Iterable[Edge], dots: Collection[str], models: Mapping[str, str]
+) -> dict[str, Link]:
+    """Returns the twins that are related to exactly two dots.
+
+    A gateway that happens to read two sensors does not lie between them. So unless one relationship
+    arrives and the other leaves, no twin of the same model may be related to more than two.
+    """
+    before, after = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
+    for source, _, target in edges:
+        if source not in dots:
+            after[source].add(target)
+        elif target not in dots:
+            before[target].add(source)
+    ends = {twin: sorted(before[twin] | after[twin]) for twin in {*before, *after}}
+    hubs = {models[twin] for twin, each in ends.items() if each[2:]}
+    return {
+        twin: (each[0], each[1])
+        for twin, each in ends.items()
+        if each[1:]
+        and not each[2:]
+        and ((before[twin] and after[twin]) or models[twin] not in hubs)
+    }
+
+
+def _extent(points: Sequence[Point]) -> tuple[Point, Point]:
+    xs, ys = zip(*points or [(0.0, 0.0)], strict=True)
+    return (min(xs), min(ys)), (max(xs), max(ys))
+
+
+def _moments(span: Span | None) -> list[int]:
+    """Returns times all over a span, at uneven distances so that they miss no daily rhythm."""
+    if span is None:
+        return []
+    length_us = span.latest_us - span.earliest_us
+    return sorted({span.earliest_us + int(length_us * (n * _GOLDEN % 1)) for n in range(_MOMENTS)})
+
+
+def positions(
+    view: View, sources: Sequence[Source], twin_ids: Sequence[str], time_us: int | None
+) -> dict[str, Point]:
+    """Returns where twins were at a time."""
+    return {
+        twin: point
+        for source in sources
+        for twin, point in source.read(view, EVERY_TWIN, DOTS_MAX, twin_ids, time_us).items()
+    }
+
+
+def numbers(view: View, key: str, twin_ids: Sequence[str], time_us: int | None) -> dict[str, float]:
+    """Returns the numbers that twins had at a key at a time."""
+    values = twins.values_at(view, key, time_us=time_us, twin_ids=twin_ids)
+    figures = {twin: coordinates.number_in(each.value) for twin, each in values.items()}
+    return {twin: figure for twin, figure in figures.items() if figure is not None}
+
+
+def usual_quantity(view: View, plan: Map, twin_ids: Sequence[str]) -> Quantity | None:
+    """Returns the quantity that says most about twins: many have it, and it changes with time."""
+    examples = twin_ids[:: len(twin_ids) // _EXAMPLES + 1]
+    moments = _moments(plan.span)[1::3]
+
+    def merit(quantity: Quantity) -> int:
+        newest = numbers(view, quantity.key, examples, None)
+        earlier = (numbers(view, quantity.key, list(newest), time_us) for time_us in moments)
+        changing = any(each.items() - newest.items() for each in earlier)
+        return len(newest) * (3 if changing else 1)
+
+    series_first = sorted(plan.quantities, key=lambda each: each.key, reverse=True)
+    merits = {each: merit(each) for each in series_first[:_CANDIDATES_MAX]}
+    return max(merits, key=merits.__getitem__) if any(merits.values()) else None
+
+
+def scale(view: View, quantity: Quantity, twin_ids: Sequence[str], span: Span | None) -> Scale:
+    """Returns a scale for all times, from the values at a few of them and without outliers."""
+    seen = sorted(
+        min(max(number, -_LARGEST), _LARGEST)
+        for time_us in (*_moments(span), None)
+        for number in numbers(view, quantity.key, twin_ids, time_us).values()
+    ) or [0.0]
+    skipped = int(len(seen) * _OUTLIERS)
+    low, high = seen[skipped], seen[-1 - skipped]
+    if math.isclose(low, high, abs_tol=1 / _LARGEST):
+        low, high = seen[0], seen[-1]
+    if math.isclose(low, high, abs_tol=1 / _LARGEST):
+        high = low + max(1, abs(low))
+    step = 10.0 ** math.floor(math.log10((high - low) / 2))
+    return Scale(quantity, math.floor(low / step) * step, math.ceil(high / step) * step)
