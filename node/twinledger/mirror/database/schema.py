@@ -23,8 +23,8 @@ from sqlalchemy import (
     MetaData,
     Table,
     Text,
-    true,
     text,
+    true,
 )
 
 VERSION: Final = 1

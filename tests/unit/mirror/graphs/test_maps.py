@@ -37,7 +37,18 @@ def town(request: pytest.FixtureRequest) -> Iterator[Mirrored]:
         create(mirrored, "House", **houses)
         create(mirrored, "Cable", ab={}, cd={})
         create(mirrored, "Meter", two={}, three={})
-        pairs = ["a>ab", "ab>b", "cd>c", "cd>d", "b>c", "two>a", "two>b", "three>a", "three>b", "three>c"]
+        pairs = [
+            "a>ab",
+            "ab>b",
+            "cd>c",
+            "cd>d",
+            "b>c",
+            "two>a",
+            "two>b",
+            "three>a",
+            "three>b",
+            "three>c",
+        ]
         mirrored.run(*(op.relate(s, "to", t) for s, t in (pair.split(">") for pair in pairs)))
         loads = {"a": (1.0, 38.0), "b": (12.0, 7.0), "c": (3.0, 950.0)}
         for house, (first, last) in loads.items():

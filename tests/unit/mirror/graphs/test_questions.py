@@ -85,7 +85,13 @@ def test_a_shared_part_is_counted_and_unfolded_once(plant: Mirrored) -> None:
         Part("shaft", 2, 2, repeated=True),
     )
     backwards = ask(plant, questions.parts, "shaft", reverse=True).parts
-    assert [part.twin_id for part in backwards] == ["shaft", "gearbox", "machine", "motor", "machine"]
+    assert [part.twin_id for part in backwards] == [
+        "shaft",
+        "gearbox",
+        "machine",
+        "motor",
+        "machine",
+    ]
     assert ask(plant, questions.parts, "spur").parts[-1] == Part("spur", 2, 1, repeated=True)
 
 
