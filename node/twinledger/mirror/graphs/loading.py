@@ -21,9 +21,9 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.graphs import answers
 from twinledger.mirror.graphs.answers import Cut, Scope
 from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Moment
-from twinledger.mirror.reading.sql.rights import Sql
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import RELATIONSHIPS
 
