@@ -81,7 +81,6 @@ class SingleNode:
         )
         DataFolder.create(folder / "data", raw, self.node_id, reserve_bytes=1 << 20)
         self.loop = asyncio.new_event_loop()
-        self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
 
     def _member(self, admin: Signer) -> Member:
         name = admin.identity.partition("/")[0]
@@ -94,6 +93,9 @@ class SingleNode:
         return Member(MemberName(name), (Admin("admin", admin.key.public_key),), (node,))
 
     def __enter__(self) -> Self:
+        if self.loop.is_closed():  # it has run before
+            self.loop = asyncio.new_event_loop()
+        self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self._thread.start()
         asyncio.run_coroutine_threadsafe(self._start(), self.loop).result(60)
         certificate = self.held[self.node_id].certificate

@@ -13,6 +13,9 @@ COMMANDS: Final = {
     "status": LazyCommand(
         f"{_HERE}.status", "status", "mirror", "Show a mirror's address, and how far it has come."
     ),
+    "check": LazyCommand(
+        f"{_HERE}.check", "check_mirror", "mirror", "Check a mirror against what members signed."
+    ),
     "tiles-token": LazyCommand(
         f"{_HERE}.tiles",
         "tiles_token",
@@ -28,6 +31,7 @@ COMMANDS: Final = {
     example="""
 twinledger mirror run --profile auditor.toml --dir mirror
 twinledger mirror status --profile auditor.toml --dir mirror
+twinledger mirror check --profile auditor.toml --dir mirror
 """,
 )
 def mirror() -> None:

@@ -1,4 +1,4 @@
-"""The options that name a mirror's folder and its database."""
+"""The options that name a mirror's ledger, its folder and its database."""
 
 import functools
 from collections.abc import Callable
@@ -10,6 +10,9 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.options import DIRECTORY
+from twinledger.credentials.profile import Profile
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.following.link import Source
 
 DATABASE_VARIABLE: Final = "TWINLEDGER_MIRROR_DATABASE"
 DEFAULT_FOLDER: Final = "mirror"
@@ -52,3 +55,15 @@ def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
         return command(connection=connection, files=files, **kwargs)
 
     return with_files
+
+
+def source_of(connection: Connection) -> Source:
+    """Returns the ledger that a mirror follows; raises MIRROR_NOT_ALLOWED without an identity."""
+    target, file = connection.target, connection.profile_file
+    if not connection.verify:
+        raise click.UsageError("a mirror always checks proofs, so it has no --unverified")
+    if target.identity is None or file is None:
+        raise LedgerError(Code.MIRROR_NOT_ALLOWED, "the profile names no key")
+    return Source(
+        functools.partial(Profile.load, file), target.identity, connection.node, target.file
+    )

@@ -1,18 +1,14 @@
 """`twinledger mirror run`."""
 
 import asyncio
-from functools import partial
 from pathlib import Path
 
 import click
 
-from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.mirror.options import Files, mirror_options, source_of
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE
-from twinledger.credentials.profile import Profile
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.following.link import Source
 from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, Settings
 from twinledger.node.logs import configure_logs
 
@@ -47,7 +43,7 @@ def run(
     """
     logins = files.folder / LOGINS_FILE
     settings = Settings(listen, logins, tls_certificate, tls_key, require_login)
-    source = _source_of(connection)
+    source = source_of(connection)
     from twinledger.mirror import running  # slow to import
 
     configure_logs(source.identity.name, "info")
@@ -56,12 +52,3 @@ def run(
 
 def _announce(url: str) -> None:
     click.echo(f"The mirror serves at {url}")
-
-
-def _source_of(connection: Connection) -> Source:
-    target, file = connection.target, connection.profile_file
-    if not connection.verify:
-        raise click.UsageError("a mirror always checks proofs, so it has no --unverified")
-    if target.identity is None or file is None:
-        raise LedgerError(Code.MIRROR_NOT_ALLOWED, "the profile names no key")
-    return Source(partial(Profile.load, file), target.identity, connection.node, target.file)

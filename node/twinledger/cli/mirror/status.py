@@ -78,9 +78,10 @@ def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
 
 
 def _add_ledger(report: Status, connection: Connection) -> None:
-    impatient = replace(
-        connection, timeout_seconds=min(connection.timeout_seconds, _NODE_SECONDS_MAX)
-    )
+    # Like the mirror, it keeps no head beside the profile: a recovery would make that an error.
+    target = replace(connection.target, file=None)
+    seconds = min(connection.timeout_seconds, _NODE_SECONDS_MAX)
+    impatient = replace(connection, target=target, timeout_seconds=seconds)
     try:
         report.certified_height = impatient.run(lambda ledger: ledger.head()).certified_height
     except LedgerError as error:

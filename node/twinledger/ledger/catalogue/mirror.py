@@ -102,6 +102,12 @@ MIRROR: dict[Code, Entry] = {
         " has changed the database, distrust the node (docs/operations/mirror.md).",
         STATE,
     ),
+    Code.ARCHIVE_AT_RISK: Entry(
+        "Nothing was repaired, since that would delete history which the node no longer has",
+        "Restore the database from a backup. Or keep it as it is, and start the mirror on an empty"
+        " one.",
+        STATE,
+    ),
     # Questions.
     Code.BAD_FILTER: Entry(
         "The filter is not understood",

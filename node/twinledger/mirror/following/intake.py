@@ -37,7 +37,7 @@ BATCH_SECONDS: Final = 0.1
 
 _IDLE_SECONDS: Final = 1.0
 _CONFIRM_SECONDS: Final = 10.0
-_UNAWAITED_CONFIRM_SECONDS: Final = 60.0
+_UNAWAITED_CONFIRM_SECONDS: Final = 50.0
 
 _logger = logging.getLogger(__name__)
 
@@ -114,11 +114,18 @@ class Intake:
 
     async def _confirm(self) -> None:
         """Tells the node what it may prune. It is repeated, as the node may have lost its note."""
+        has_warned = False
         while True:
             await asyncio.sleep(_CONFIRM_SECONDS)
-            newest = self._position.newest
-            if newest is not None and not await streams.confirm_archived(self._ledger, newest):
-                await asyncio.sleep(_UNAWAITED_CONFIRM_SECONDS - _CONFIRM_SECONDS)
+            if (newest := self._position.newest) is None:
+                continue
+            try:
+                if not await streams.confirm_archived(self._ledger, newest):
+                    await asyncio.sleep(_UNAWAITED_CONFIRM_SECONDS - _CONFIRM_SECONDS)
+            except LedgerError as error:  # no reason to give up a copy that is under way
+                if not has_warned:
+                    _logger.warning("cannot tell the node what it may prune: %s", error.summary)
+                has_warned = True
 
     async def _store_all(self) -> None:
         while True:

@@ -127,8 +127,11 @@ def is_certified(checkpoint: bytes, proven: Proven) -> bool:
 
 
 def epoch_of_proof(raw: bytes | None) -> int:
-    """Returns the epoch of a bundle that was verified earlier; 0 if there is none."""
-    return 0 if raw is None else epoch_of(head_of(Bundle.decode(raw).head.certificate).origin)
+    """Returns the epoch of a bundle that was verified earlier; 0 if it is missing or damaged."""
+    try:
+        return epoch_of(head_of(Bundle.decode(raw or b"").head.certificate).origin)
+    except LedgerError:
+        return 0
 
 
 def fork_since(epoch: int, proven: Proven) -> int | None:
