@@ -31,6 +31,8 @@ BOOTSTRAP_METHOD: Final = "/twinledger.v1.ConsortiumService/GetConsortium"
 
 TILES_METHOD: Final = "/tiles"
 """The method name in tokens for reading the history tree over HTTP."""
+MIRROR_METHOD: Final = "/mirror"
+"""The method name in tokens for everything else that a mirror serves."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -174,6 +174,12 @@ MIRROR: dict[Code, Entry] = {
         FULL,
         waiting_helps=True,
     ),
+    Code.LOGIN_OVER_LIMIT: Entry(
+        "This login asks more of the mirror than one login may",
+        "Ask less often, close some pages, or give each program a login of its own.",
+        FULL,
+        waiting_helps=True,
+    ),
     Code.LOGIN_EXISTS: Entry(
         "The mirror has a login of this name already",
         "Choose another name, or add --replace to give it a new password and identity.",

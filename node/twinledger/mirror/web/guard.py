@@ -1,32 +1,194 @@
-"""The one gate that every request and every websocket passes."""
+"""The one gate that every request and every websocket passes before it reaches a route."""
 
-from starlette.requests import HTTPConnection
-from starlette.types import ASGIApp, Receive, Scope, Send
-from twinledger.mirror.reading.mirror import Mirror
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Final
+
+from starlette.requests import ClientDisconnect, HTTPConnection, Request
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.web import origins
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.web import entrance, headers, origins, pages
+from twinledger.mirror.web.admission import Admission
 from twinledger.mirror.web.errors import error_response
+from twinledger.mirror.web.limits import Allowance
+from twinledger.mirror.web.server import hang_up
 from twinledger.mirror.web.settings import Settings
 from twinledger.mirror.web.visitors import Visitor, admit
 
+REQUESTS_OF_AN_ACCOUNT: Final = (500, 0.01)
+"""The requests that are allowed at once, and the seconds after which there is one more."""
+OPEN_OF_AN_ACCOUNT_MAX: Final = 48
+"""The most requests, streams and websockets of one login at a time."""
+BODY: Final = (4 << 20, 30.0)
+"""The most bytes in the body of a request, and the seconds in which they must arrive."""
+STRANGERS_BODY: Final = (16 << 10, 5.0)
+RECHECK_S: Final = 1.0
+"""How often the visitor of an open stream or websocket is checked again."""
+
+logger = logging.getLogger(__name__)
+
 
 class Guard:
-    """Admits or refuses each request."""
+    """Admits or refuses each request, and ends it when its visitor may no longer look."""
 
     def __init__(self, app: ASGIApp, mirror: Mirror, settings: Settings) -> None:
-        self.app, self._mirror, self._settings = app, mirror, settings
+        self.app, self._mirror = app, mirror
+        self._admission = Admission(mirror, settings)
+        self._requests = Allowance(*REQUESTS_OF_AN_ACCOUNT)
+        self._messages = Allowance(*REQUESTS_OF_AN_ACCOUNT)
+        self._open: Counter[str] = Counter()
+        pages.guard_messages()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Handles one request."""
-        if scope["type"] != "lifespan":
+        """Handles one request or websocket."""
+        if scope["type"] == "lifespan":
+            await self.app(scope, receive, send)
+            return
+        answer = _Answer(scope, receive, send)
+        try:
+            await self._handle(scope, receive, answer)
+        except ClientDisconnect:
+            return
+        except LedgerError as error:
+            await answer.fail(error)
+        except Exception:
+            logger.exception("a request for %s failed", excerpt(scope["path"]))
+            await answer.fail(LedgerError(Code.INTERNAL, "see the mirror's log"))
+
+    async def _handle(self, scope: Scope, receive: Receive, answer: "_Answer") -> None:
+        request = HTTPConnection(scope)
+        if not self._admission.demands_login:
+            origins.require_local(request)
+        origins.require_same_origin(request)
+        if (scope.get("method"), scope["path"]) in entrance.OPEN_REQUESTS:
+            form = Request(scope, _bounded_body(request, receive, *STRANGERS_BODY))
+            await (await entrance.answer(form, self._admission))(scope, receive, answer.send)
+            return
+        try:
+            visitor = await self._admission.identify(request)
+        except LedgerError:
+            if not _is_browser_without_header(request):
+                raise
+            await entrance.to_login(Request(scope))(scope, receive, answer.send)
+            return
+        pages.require_own_socket(request, visitor)
+        admit(scope, visitor, self._mirror, partial(self._admission.check, visitor))
+        # NiceGUI would put this header in front of the addresses of its scripts.
+        scope["headers"] = [each for each in scope["headers"] if each[0] != b"x-forwarded-prefix"]
+        if scope["type"] == "http":
+            receive = _bounded_body(request, receive, *BODY)
+        else:
+            receive = partial(self._paced, receive, visitor)
+        with self._watched(scope, visitor):
             try:
-                origins.require_same_origin(HTTPConnection(scope))
-                if self._settings.demands_login:
-                    raise LedgerError(Code.LOGIN_REQUIRED)  # noqa: TRY301
-                origins.require_local(HTTPConnection(scope))
-            except LedgerError as error:
-                await error_response(error)(scope, receive, send)
-                return
-            admit(scope, Visitor(self._mirror.follower.identity), self._mirror)
-        await self.app(scope, receive, send)
+                await self.app(scope, receive, answer.send)
+            finally:
+                pages.drop_surplus(scope, visitor)
+
+    @contextmanager
+    def _watched(self, scope: Scope, visitor: Visitor) -> Iterator[None]:
+        """Counts a request for its account, and hangs up if its visitor loses the right to it."""
+        if visitor.credential is None:  # the machine's own user
+            yield
+            return
+        account = visitor.account
+        if wait_s := self._requests.wait_s(account):
+            detail = f"more than {1 / REQUESTS_OF_AN_ACCOUNT[1]:g} requests a second"
+            raise LedgerError(Code.LOGIN_OVER_LIMIT, detail, int(wait_s * 1e6))
+        if self._open[account] >= OPEN_OF_AN_ACCOUNT_MAX:
+            detail = f"it has {OPEN_OF_AN_ACCOUNT_MAX} pages, streams and requests open"
+            raise LedgerError(Code.LOGIN_OVER_LIMIT, detail)
+        self._requests.take(account)
+        self._open[account] += 1
+        watching = asyncio.create_task(self._watch(scope, visitor))
+        try:
+            yield
+        finally:
+            watching.cancel()
+            self._open -= Counter([account])
+
+    async def _watch(self, scope: Scope, visitor: Visitor) -> None:
+        try:
+            while True:
+                await asyncio.sleep(RECHECK_S)
+                await self._admission.confirm(visitor)
+        except LedgerError as error:
+            logger.info("ended an open request of %s: %s", visitor.account, error.summary)
+        except Exception:
+            logger.exception("ended an open request of %s, as it is unchecked", visitor.account)
+        hang_up(scope)
+
+    async def _paced(self, receive: Receive, visitor: Visitor) -> Message:
+        """Returns a websocket's next message, no sooner than the account's rate allows."""
+        message = await receive()
+        wait_s = self._messages.wait_s(visitor.account)
+        self._messages.take(visitor.account)
+        await asyncio.sleep(wait_s)
+        return message
+
+
+class _Answer:
+    """The answer to one request. It adds the headers, and knows whether it has begun."""
+
+    def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        self._scope, self._receive, self._send = scope, receive, send
+        self._begun = False
+
+    async def send(self, message: Message) -> None:
+        """Sends a part of the answer."""
+        self._begun = True
+        if message["type"] == "http.response.start":
+            headers.secure(message, HTTPConnection(self._scope))
+        await self._send(message)
+
+    async def fail(self, error: LedgerError) -> None:
+        """Reports an error. An answer that has begun is cut off, so that it cannot look whole."""
+        if self._begun:
+            logger.warning("cut off the answer to %s: %s", excerpt(self._scope["path"]), error.code)
+            hang_up(self._scope)
+        elif self._scope["type"] == "http":
+            await error_response(error)(self._scope, self._receive, self.send)
+        else:
+            await self._send({"type": "websocket.close"})  # before its acceptance that means 403
+
+
+def _is_browser_without_header(request: HTTPConnection) -> bool:
+    """Returns whether a person wants a page, and did not try HTTP's own authentication."""
+    wants_page = "text/html" in request.headers.get("accept", "")
+    is_get = request.scope.get("method") == "GET"
+    return is_get and wants_page and "authorization" not in request.headers
+
+
+def _bounded_body(
+    request: HTTPConnection, receive: Receive, bytes_max: int, seconds: float
+) -> Receive:
+    """Returns a `receive` that raises TOO_LARGE or REQUEST_TIMEOUT beyond the limits."""
+    too_large = LedgerError(Code.TOO_LARGE, f"a body has at most {bytes_max} bytes")
+    if int(request.headers.get("content-length", "0")) > bytes_max:
+        raise too_large
+    received, deadline_s, complete = 0, None, False
+
+    async def bounded() -> Message:
+        nonlocal received, deadline_s, complete
+        if complete:
+            return await receive()  # a stream waits here for its client to leave
+        deadline_s = deadline_s or asyncio.get_running_loop().time() + seconds
+        try:
+            async with asyncio.timeout_at(deadline_s):
+                message = await receive()
+        except TimeoutError:
+            raise LedgerError(Code.REQUEST_TIMEOUT, f"its body took over {seconds:g} s") from None
+        received += len(message.get("body", b""))
+        if received > bytes_max:
+            raise too_large
+        complete = not message.get("more_body")
+        return message
+
+    return bounded

@@ -7,6 +7,7 @@ import socket
 import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Final, NoReturn, Self
@@ -25,6 +26,7 @@ _MESSAGE_BYTES_MAX: Final = 1 << 20
 _BACKLOG: Final = 128
 _GRACE_S: Final = 0.5
 _SWEEP_S: Final = 1.0
+_HANG_UP: Final = "twinledger.hang_up"
 
 
 class Port:
@@ -76,6 +78,11 @@ async def serve(app: ASGIApp, port: Port) -> None:
         await serving
 
 
+def hang_up(scope: Scope) -> None:
+    """Ends the connection of a request. For its route it is as if the client had left."""
+    scope[_HANG_UP]()
+
+
 class _Server(uvicorn.Server):
     """Leaves signals and the exit status to the program."""
 
@@ -120,9 +127,10 @@ class _Timed:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         peer = scope.get("client") or ("", 0)
+        scope[_HANG_UP] = partial(self._listener.end, peer)
 
         async def send_in_time(message: Message) -> None:
-            timer = asyncio.get_running_loop().call_later(SEND_S, self._listener.end, peer)
+            timer = asyncio.get_running_loop().call_later(SEND_S, hang_up, scope)
             try:
                 await send(message)
             finally:

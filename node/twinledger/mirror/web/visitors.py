@@ -1,5 +1,6 @@
 """Tells a route or a page who is asking, and which mirror answers."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -12,6 +13,7 @@ from twinledger.ledger.names import IdentityName
 
 _VISITOR: Final = "twinledger.visitor"
 _MIRROR: Final = "twinledger.mirror"
+_CHECK: Final = "twinledger.check"
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,9 +39,9 @@ class Visitor:
         return self.login or self.identity  # only the name of an identity has a slash
 
 
-def admit(scope: Scope, visitor: Visitor, mirror: Mirror) -> None:
-    """Records the guard's decision in a request."""
-    scope[_VISITOR], scope[_MIRROR] = visitor, mirror
+def admit(scope: Scope, visitor: Visitor, mirror: Mirror, check: Callable[[], None]) -> None:
+    """Records the guard's decision in a request. `check` raises once the visit has ended."""
+    scope[_VISITOR], scope[_MIRROR], scope[_CHECK] = visitor, mirror, check
 
 
 def visitor_in(scope: Scope) -> Visitor | None:
@@ -57,8 +59,14 @@ def visitor_of(request: HTTPConnection) -> Visitor:
 
 
 def identity_of(request: HTTPConnection) -> IdentityName:
-    """Returns the identity whose policies decide the answer, or raises LOGIN_REQUIRED."""
-    return visitor_of(request).identity
+    """Returns the identity whose policies decide the answer. Call it for each question of a page.
+
+    Raises:
+        LedgerError: LOGIN_REQUIRED or another of `Admission.check`, once the visit has ended.
+    """
+    visitor = visitor_of(request)
+    request.scope[_CHECK]()
+    return visitor.identity
 
 
 def login_of(request: HTTPConnection) -> str | None:

@@ -1,0 +1,212 @@
+"""Finds out who is asking, and later whether they still may."""
+
+import asyncio
+import time
+from base64 import b64decode
+from dataclasses import dataclass
+from typing import Final
+
+from starlette.requests import HTTPConnection
+
+from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName
+from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SIGNER, ReadToken
+from twinledger.mirror.database.position import read_position
+from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.web.connections import network_of
+from twinledger.mirror.web.limits import Lane, Recent
+from twinledger.mirror.web.logins import CurrentLogins, Login
+from twinledger.mirror.web.origins import is_encrypted
+from twinledger.mirror.web.passwords import Passwords
+from twinledger.mirror.web.sessions import Sessions, key_of
+from twinledger.mirror.web.settings import Settings
+from twinledger.mirror.web.visitors import Visitor
+
+FRESH_S: Final = 1.0
+"""How long an identity's record is used before it is read again."""
+_PATIENCE_S: Final = 2.0
+"""How long a login waits for the database. Metrics must answer also when that hangs."""
+
+
+def cookie_name(request: HTTPConnection, purpose: str) -> str:
+    """Returns a cookie's name. It has the port, as all mirrors of a host share their cookies."""
+    prefix = "__Host-" if is_encrypted(request) else ""  # then no subdomain can set it
+    return f"{prefix}twinledger-{purpose}-{request.scope['server'][1]}"
+
+
+@dataclass(frozen=True, slots=True)
+class _Reading:
+    record: IdentityRecord | None
+    at_s: float
+
+
+class Admission:
+    """Authenticates the visitors of one mirror. Used by the event loop only.
+
+    Attributes:
+        demands_login: Whether a request without credentials is refused.
+        sessions: The sessions of browsers.
+    """
+
+    def __init__(self, mirror: Mirror, settings: Settings) -> None:
+        self.demands_login = settings.demands_login
+        self.sessions = Sessions()
+        self._mirror, self._on_loopback = mirror, settings.host.is_loopback
+        self._logins = CurrentLogins(settings.logins)
+        self._passwords = Passwords(self._logins)
+        self._identities: Recent[IdentityName, _Reading] = Recent()
+        self._for_visitors = Lane[IdentityRecord | LedgerError | None]()
+        self._for_strangers = Lane[IdentityRecord | LedgerError | None]()
+
+    async def identify(self, request: HTTPConnection) -> Visitor:
+        """Returns who sent a request. Credentials are checked even where none are demanded.
+
+        Raises:
+            LedgerError: LOGIN_REQUIRED, or the reason why its credentials are refused.
+        """
+        if headers := request.headers.getlist("authorization"):
+            scheme, _, content = headers[0].partition(" ")
+            if len(headers) == 1 and scheme.lower() == "bearer":
+                return await self._by_token(content, request.scope["path"])
+            if len(headers) == 1 and scheme.lower() == "basic":
+                login = await self.log_in(request, *_name_and_password(content))
+                return Visitor(login.identity, login.name, credential=login.password_hash)
+            raise LedgerError(Code.LOGIN_REQUIRED, "send one Authorization, Basic or Bearer")
+        if not self.demands_login:
+            return Visitor(self._mirror.follower.identity)
+        cookie = request.cookies.get(cookie_name(request, "session"), "")
+        visitor = self.sessions.use(key_of(cookie))
+        if visitor is None:
+            raise LedgerError(Code.LOGIN_REQUIRED)
+        await self.confirm(visitor)
+        return visitor
+
+    async def log_in(self, request: HTTPConnection, name: str, password: str) -> Login:
+        """Returns the login with this name and password, if its identity may read.
+
+        Raises:
+            LedgerError: what `Passwords.check` and `confirm` raise.
+        """
+        mark = request.cookies.get(cookie_name(request, "browser"), "")
+        login = await self._passwords.check(name, password, self._address_of(request), mark)
+        await self.confirm(Visitor(login.identity, login.name, credential=login.password_hash))
+        return login
+
+    async def confirm(self, visitor: Visitor) -> None:
+        """Does what `check` does, after reading the identity's record again if it is old.
+
+        If the database fails, the last reading counts. Nothing can be read from it then anyway.
+        """
+        if visitor.credential is not None and self._is_stale(visitor.identity):
+            reading = asyncio.create_task(self._read(visitor.identity, self._for_visitors))
+            try:
+                await asyncio.wait([reading], timeout=_PATIENCE_S)
+            finally:
+                reading.cancel()
+        self.check(visitor)
+
+    def check(self, visitor: Visitor) -> None:
+        """Refuses a visitor whose session, login, key or identity has ended since its admission.
+
+        Raises:
+            LedgerError: LOGIN_REQUIRED, TOKEN_REFUSED, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or
+                IDENTITY_NOT_VALID.
+        """
+        if visitor.credential is None:
+            return
+        if visitor.login is not None:
+            login = self._logins.all().get(visitor.login)
+            if login != Login(visitor.login, visitor.identity, visitor.credential):
+                raise LedgerError(Code.LOGIN_REQUIRED, "the login was changed or removed")
+            if visitor.session and self.sessions.use(visitor.session) is None:
+                raise LedgerError(Code.LOGIN_REQUIRED, "the session has ended")
+        if (reading := self._identities.get(visitor.identity)) is None:
+            return
+        if reading.record is None:
+            raise LedgerError(Code.IDENTITY_NOT_FOUND, visitor.identity)
+        if visitor.login is None and reading.record.public_key != visitor.credential:
+            raise LedgerError(Code.TOKEN_REFUSED, "its key was changed")
+        if reading.record.revoked:
+            raise LedgerError(Code.IDENTITY_REVOKED, visitor.identity)
+        if not reading.record.valid_at(self._mirror.now_us()):
+            raise LedgerError(Code.IDENTITY_NOT_VALID, visitor.identity)
+
+    async def _by_token(self, text: str, path: str) -> Visitor:
+        token, follower = ReadToken.parse(_token_bytes(text)), self._mirror.follower
+        # It must name a node of this member, so that no other member's mirror can pass it on.
+        is_ours = names.is_node_of(token.node, names.member_of(follower.identity))
+        method = TILES_METHOD if path.startswith(f"{TILES_METHOD}/") else MIRROR_METHOD
+        token.check(follower.chain_id, [token.node] if is_ours else [], method)
+        token.check_time(self._mirror.now_us(), lambda: "the mirror's clock")
+        if self._is_stale(token.identity):
+            failure = await self._read(token.identity, self._for_strangers)
+            if failure is not None and token.identity not in self._identities:
+                raise LedgerError(failure.code)  # without the detail: this may be a stranger
+        record = self._identities[token.identity].record
+        if record is None:
+            raise LedgerError(Code.TOKEN_REFUSED, UNKNOWN_SIGNER)
+        token.check_signature(record.public_key)
+        visitor = Visitor(token.identity, credential=record.public_key)
+        self.check(visitor)
+        return visitor
+
+    def _is_stale(self, identity: IdentityName) -> bool:
+        reading = self._identities.get(identity)
+        return reading is None or time.monotonic() - reading.at_s >= FRESH_S
+
+    async def _read(
+        self, identity: IdentityName, lane: Lane[IdentityRecord | LedgerError | None]
+    ) -> LedgerError | None:
+        """Reads an identity's record into the cache. Returns the error if that is not possible."""
+
+        def read() -> IdentityRecord | LedgerError | None:
+            try:
+                with self._mirror.database.reading() as connection:
+                    if read_position(connection).height is None:
+                        return LedgerError(Code.MIRROR_NOT_READY)
+                    return find_identity(StoredState(connection), identity)
+            except LedgerError as error:
+                return error
+
+        try:
+            result = await lane.start(identity, read)
+        except LedgerError as error:
+            return error
+        if isinstance(result, LedgerError):
+            return result
+        self._identities[identity] = _Reading(result, time.monotonic())
+        return None
+
+    def _address_of(self, request: HTTPConnection) -> str:
+        """Returns the visitor's address. Only on loopback is a proxy's word for it believed."""
+        address = request.client.host if request.client else ""
+        if self._on_loopback and (forwarded := request.headers.getlist("x-forwarded-for")):
+            address = forwarded[-1].rpartition(",")[2].strip()  # the part that the proxy added
+        try:
+            return network_of(address)
+        except ValueError:
+            return "an unknown address"
+
+
+def _name_and_password(content: str) -> tuple[str, str]:
+    try:
+        raw = b64decode(content.strip(), validate=True)
+    except ValueError:
+        raise LedgerError(Code.LOGIN_REQUIRED, "the credentials are not base64") from None
+    try:
+        text = raw.decode()
+    except UnicodeDecodeError:
+        text = raw.decode("latin-1")  # as Excel and Python's requests send it
+    name, _, password = text.partition(":")
+    return name, password
+
+
+def _token_bytes(text: str) -> bytes:
+    bare = text.strip().rstrip("=")
+    try:
+        return b64decode(bare + "=" * (-len(bare) % 4), altchars=b"-_", validate=True)
+    except ValueError:
+        raise LedgerError(Code.TOKEN_REFUSED, "it is not base64url") from None

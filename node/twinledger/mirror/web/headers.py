@@ -1,0 +1,41 @@
+"""The headers that tell a browser what an answer of the mirror may do."""
+
+from typing import Final
+
+from starlette.datastructures import MutableHeaders
+from starlette.requests import HTTPConnection
+from starlette.types import Message
+
+_NOTHING: Final = "default-src 'none'; base-uri 'none'; frame-ancestors 'none'"
+PLAIN_POLICY: Final = f"{_NOTHING}; style-src 'unsafe-inline'; img-src data:; form-action 'self'"
+"""For everything but the explorer's pages: no script runs, and nothing is loaded."""
+_EXPLORER_POLICY: Final = (
+    # NiceGUI starts from inline scripts without a nonce, and Vue compiles its templates.
+    f"{_NOTHING}; script-src 'self' 'unsafe-inline' 'unsafe-eval';"
+    " style-src 'self' 'unsafe-inline'; img-src 'self' data: blob:; font-src 'self' data:;"
+    " connect-src 'self'; form-action 'self'"
+)
+_ALWAYS: Final = {
+    "X-Content-Type-Options": "nosniff",
+    "X-Frame-Options": "DENY",
+    "Referrer-Policy": "same-origin",  # with no-referrer the login form would have no Origin
+    "Cross-Origin-Opener-Policy": "same-origin",
+    "Cross-Origin-Resource-Policy": "same-origin",
+}
+
+
+def secure(start: Message, request: HTTPConnection) -> None:
+    """Adds the headers to the start of an answer. A route may set its own policy and caching."""
+    start["headers"] = [
+        (name, value)
+        for name, value in start.get("headers", ())
+        if not name.lower().startswith(b"access-control-")  # NiceGUI's socket allows any origin
+    ]
+    headers = MutableHeaders(scope=start)
+    headers.update(_ALWAYS)
+    headers.setdefault("Cache-Control", "no-store")
+    if "www-authenticate" in headers and "sec-fetch-site" in request.headers:
+        # At Basic a browser opens a dialog, and keeps the password where no logout reaches it.
+        headers["WWW-Authenticate"] = "Bearer"
+    is_page = headers.get("content-type", "").startswith("text/html")
+    headers.setdefault("Content-Security-Policy", _EXPLORER_POLICY if is_page else PLAIN_POLICY)

@@ -1,0 +1,175 @@
+"""The file of logins: names, password hashes, and the ledger identity that each stands for.
+
+It lies beside the database and not in it, so that a rebuild keeps it and SQL users do not see it.
+"""
+
+import fcntl
+import json
+import logging
+import os
+import re
+import secrets
+import stat
+import unicodedata
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import lru_cache
+from pathlib import Path
+from typing import Final
+
+from nacl.exceptions import InvalidkeyError
+from nacl.pwhash import argon2id
+
+from twinledger.files import durable
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName
+from twinledger.ledger.untrusted import excerpt
+
+PASSWORD_LENGTH_MIN: Final = 12
+PASSWORD_LENGTH_MAX: Final = 256
+LOGINS_MAX: Final = 1000
+HASH_COST: Final = (argon2id.OPSLIMIT_INTERACTIVE, argon2id.MEMLIMIT_INTERACTIVE)
+"""Two passes over 64 MiB: about a tenth of a second."""
+_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
+_HASH: Final = re.compile(r"\$argon2id\$[!-~]{1,117}")
+
+logger = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """One login.
+
+    Attributes:
+        name: The name that is typed.
+        identity: The ledger identity whose policies decide what it sees.
+        password_hash: The password's hash by argon2id, with its salt and cost.
+    """
+
+    name: str
+    identity: IdentityName
+    password_hash: bytes = field(repr=False)
+
+    def has_password(self, password: str) -> bool:
+        """Returns whether this is its password. It is slow on purpose."""
+        try:
+            return argon2id.verify(self.password_hash, _normalized(password))
+        except InvalidkeyError:
+            return False
+
+
+def generate_password() -> str:
+    """Returns a password of 128 random bits that needs no quoting in a shell or a URL."""
+    return secrets.token_hex(16)
+
+
+def add(path: Path, name: str, identity: str, password: str, *, replace: bool = False) -> Login:
+    """Adds a login, and makes the file if there is none.
+
+    Raises:
+        LedgerError: BAD_REQUEST, BAD_IDENTITY, LOGIN_EXISTS or CONFIG_INVALID.
+    """
+    if not _NAME.fullmatch(name):
+        detail = f"a login's name has 1 to 64 letters, digits and . _ @ -, unlike {excerpt(name)}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    if not PASSWORD_LENGTH_MIN <= len(password) <= PASSWORD_LENGTH_MAX:
+        detail = f"a password has {PASSWORD_LENGTH_MIN} to {PASSWORD_LENGTH_MAX} characters"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    login = Login(name, names.identity(identity), argon2id.str(_normalized(password), *HASH_COST))
+    with errors_naming(path.parent):
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with _changing(path) as logins:
+        if name in logins and not replace:
+            raise LedgerError(Code.LOGIN_EXISTS, name)
+        logins[name] = login
+        if len(logins) > LOGINS_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"a mirror has at most {LOGINS_MAX} logins")
+    return login
+
+
+def remove(path: Path, name: str) -> Login:
+    """Removes a login and returns it, or raises LOGIN_NOT_FOUND or CONFIG_INVALID."""
+    with _changing(path) as logins:
+        if name not in logins:
+            raise LedgerError(Code.LOGIN_NOT_FOUND, excerpt(name))
+        return logins.pop(name)
+
+
+def read(path: Path) -> dict[str, Login]:
+    """Returns the logins by name; none if there is no file.
+
+    Raises:
+        LedgerError: CONFIG_INVALID if the file is damaged, or open to other users.
+    """
+    with errors_naming(path):
+        try:
+            with path.open("rb") as file:
+                mode, raw = stat.S_IMODE(os.fstat(file.fileno()).st_mode), file.read()
+        except FileNotFoundError:
+            return {}
+    if mode & 0o077:
+        detail = f"{path} has the mode {mode:04o} and is open to other users; run chmod 600 on it"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+    try:
+        return dict(_parsed(raw))
+    except (ValueError, TypeError, KeyError, AttributeError, LedgerError):
+        raise LedgerError(Code.CONFIG_INVALID, f"{path} is not a file of logins") from None
+
+
+class CurrentLogins:
+    """The logins of a running mirror. The file is read each time, so a change counts at once."""
+
+    def __init__(self, path: Path | None) -> None:
+        self._path = path
+        self._problem: str | None = None
+
+    def all(self) -> dict[str, Login]:
+        """Returns the logins by name. While the file cannot be used, there are none."""
+        try:
+            logins = read(self._path) if self._path else {}
+        except LedgerError as error:
+            if self._problem != error.summary:
+                logger.error("nobody can log in: %s", error.summary)  # noqa: TRY400 - no fault
+            self._problem = error.summary
+            return {}
+        self._problem = None
+        return logins
+
+
+@lru_cache(maxsize=1)
+def _parsed(raw: bytes) -> dict[str, Login]:
+    logins = {}
+    for name, entry in json.loads(raw or b"{}").items():
+        if not (_NAME.fullmatch(name) and _HASH.fullmatch(entry["password_hash"])):
+            raise ValueError(name)
+        identity = names.identity(entry["identity"])
+        logins[name] = Login(name, identity, entry["password_hash"].encode())
+    return logins
+
+
+@contextmanager
+def _changing(path: Path) -> Iterator[dict[str, Login]]:
+    """Yields the logins and writes them back. The lock keeps a removal from being undone."""
+    with errors_naming(path):
+        folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            fcntl.flock(folder, fcntl.LOCK_EX)
+            logins = read(path)
+            yield logins
+            entries = {
+                name: {"identity": login.identity, "password_hash": login.password_hash.decode()}
+                for name, login in sorted(logins.items())
+            }
+            with suppress(FileExistsError):
+                durable.create(path, b"", 0o600)  # `replace` keeps the mode
+            durable.replace(path, json.dumps(entries, indent=2).encode() + b"\n")
+        finally:
+            os.close(folder)
+
+
+def _normalized(password: str) -> bytes:
+    """Returns the same bytes however a keyboard composes a letter."""
+    return unicodedata.normalize("NFKC", password).encode(errors="surrogatepass")
