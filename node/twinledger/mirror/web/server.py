@@ -4,18 +4,17 @@ import asyncio
 import errno
 import logging
 import socket
-import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from ipaddress import IPv6Address
-from pathlib import Path
-from typing import Final, NoReturn, Self
+from typing import Final, Self
 
 import uvicorn
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.web import logins, tls
 from twinledger.mirror.web.connections import IDLE_S, Listener
 from twinledger.mirror.web.settings import Settings
 
@@ -36,11 +35,14 @@ class Port:
         """Opens the port.
 
         Raises:
-            LedgerError: ADDRESS_IN_USE, CONFIG_INVALID, TLS_UNUSABLE or KEY_EXPOSED.
+            LedgerError: ADDRESS_IN_USE, CONFIG_INVALID, TLS_UNUSABLE, KEY_EXPOSED, or
+                MIRROR_EXPOSED if logins are demanded and there is none.
         """
+        if settings.demands_login and not (settings.logins and logins.read(settings.logins)):
+            raise LedgerError(Code.MIRROR_EXPOSED, "it has no login yet")
         self.tls = None
         if settings.certificate and settings.key:
-            self.tls = _tls_context(settings.certificate, settings.key)
+            self.tls = tls.server_context(settings.certificate, settings.key)
         self.listener = _listen(settings)
         self._host = settings.host
         self.number: int = self.listener.getsockname()[1]
@@ -155,16 +157,3 @@ def _listen(settings: Settings) -> Listener:
         detail = f"nothing can listen on {settings.address}: {error.strerror}"
         raise LedgerError(Code.CONFIG_INVALID, detail) from None
     return listener
-
-
-def _tls_context(certificate: Path, key: Path) -> ssl.SSLContext:
-    def refuse_to_prompt() -> NoReturn:
-        raise LedgerError(Code.TLS_UNUSABLE, f"{key} is locked with a passphrase")
-
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    try:
-        context.load_cert_chain(certificate, key, refuse_to_prompt)
-    except OSError as error:
-        raise LedgerError(Code.TLS_UNUSABLE, f"{certificate}, {key}: {error.strerror}") from None
-    return context

@@ -1,5 +1,6 @@
 """Where the mirror listens, and whether it demands TLS and a login there."""
 
+import re
 import socket
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, ip_address
@@ -17,7 +18,7 @@ _PORT_MAX: Final = 65_535
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """The settings of the web server. Settings that would expose the ledger cannot be made.
+    """The settings of the web server.
 
     Attributes:
         address: HOST:PORT to listen on. Port 0 takes any free one.
@@ -39,7 +40,7 @@ class Settings:
     port: int = field(init=False)
 
     def __post_init__(self) -> None:
-        """Raises CONFIG_INVALID, or MIRROR_EXPOSED if others could look without TLS and login."""
+        """Raises CONFIG_INVALID, or MIRROR_EXPOSED if others could look without TLS."""
         host, port = _resolve(self.address)
         object.__setattr__(self, "host", host)
         object.__setattr__(self, "port", port)
@@ -47,8 +48,6 @@ class Settings:
             raise LedgerError(Code.CONFIG_INVALID, "TLS needs both a certificate and its key")
         if not host.is_loopback and self.certificate is None:
             raise LedgerError(Code.MIRROR_EXPOSED, f"there is no TLS certificate for {host}")
-        if self.demands_login and self.logins is None:
-            raise LedgerError(Code.MIRROR_EXPOSED, "there is no file of logins")
 
     @property
     def demands_login(self) -> bool:
@@ -58,11 +57,11 @@ class Settings:
 
 def _resolve(address: str) -> tuple[IPv4Address | IPv6Address, int]:
     name, _, port = address.rpartition(":")
-    if not (name and port.isascii() and port.isdigit() and int(port[:6]) <= _PORT_MAX):
+    if not (name and re.fullmatch("[0-9]{1,5}", port) and int(port) <= _PORT_MAX):
         raise LedgerError(Code.CONFIG_INVALID, f"the address {excerpt(address)} is not HOST:PORT")
     try:
         answers = socket.getaddrinfo(name.strip("[]"), None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:
         raise LedgerError(Code.CONFIG_INVALID, f"the host {excerpt(name)}: {error}") from None
     hosts = [ip_address(answer[4][0]) for answer in answers]
-    return min(hosts, key=lambda host: host.version), int(port[:6])
+    return min(hosts, key=lambda host: host.version), int(port)

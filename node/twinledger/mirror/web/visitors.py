@@ -6,10 +6,10 @@ from typing import Final
 
 from starlette.requests import HTTPConnection
 from starlette.types import Scope
-from twinledger.mirror.reading.mirror import Mirror
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
+from twinledger.mirror.reading.mirror import Mirror
 
 _VISITOR: Final = "twinledger.visitor"
 _MIRROR: Final = "twinledger.mirror"
