@@ -2,7 +2,8 @@
 
 The other parts use `settings`, `server`, `application`, `visitors` and `errors`.
 
-To follow a request, read `connections`, `tls`, `guard`, `origins` (which site sent it), `admission` (who),
-`passwords` and `sessions`. `logins` is the file behind them, `entrance` the form. `pages` ties
-NiceGUI's pages to their visitors, `headers` restrains the browser, `limits` has the counters.
+To follow a request, read `connections`, `tls`, `guard`, `origins` (which site sent it), `admission`
+(who did), `passwords` and `sessions`. `logins` is the file behind them, and `entrance` the form.
+`pages` ties NiceGUI's pages to their visitors, `headers` restrains the browser, and `limits` has
+the counters.
 """

@@ -141,17 +141,26 @@ class Admission:
         method = TILES_METHOD if path.startswith(f"{TILES_METHOD}/") else MIRROR_METHOD
         token.check(follower.chain_id, [token.node] if is_ours else [], method)
         token.check_time(self._mirror.now_us(), lambda: "the mirror's clock")
-        if self._is_stale(token.identity):
-            failure = await self._read(token.identity, self._for_strangers)
-            if failure is not None and token.identity not in self._identities:
+        visitor = self._signer_of(token)
+        if visitor is None and self._is_stale(token.identity):
+            if failure := await self._read(token.identity, self._for_strangers):
                 raise LedgerError(failure.code)  # without the detail: this may be a stranger
-        record = self._identities[token.identity].record
-        if record is None:
+            visitor = self._signer_of(token)
+        if visitor is None:
             raise LedgerError(Code.TOKEN_REFUSED, UNKNOWN_SIGNER)
-        token.check_signature(record.public_key)
-        visitor = Visitor(token.identity, credential=record.public_key)
-        self.check(visitor)
+        await self.confirm(visitor)
         return visitor
+
+    def _signer_of(self, token: ReadToken) -> Visitor | None:
+        """Returns the token's identity, if the key that was last read for it has signed it."""
+        reading = self._identities.get(token.identity)
+        if reading is None or reading.record is None:
+            return None
+        try:
+            token.check_signature(reading.record.public_key)
+        except LedgerError:
+            return None
+        return Visitor(token.identity, credential=reading.record.public_key)
 
     def _is_stale(self, identity: IdentityName) -> bool:
         reading = self._identities.get(identity)
