@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from starlette.requests import HTTPConnection
-from twinledger.mirror.database.position import read_position
-from twinledger.mirror.database.state import StoredState
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SIGNER, ReadToken
+from twinledger.mirror.database.position import read_position
+from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.web.connections import network_of
 from twinledger.mirror.web.limits import Lane, Recent
