@@ -22,6 +22,9 @@ COMMANDS: Final = {
         "client",
         "Print a pass for outside monitors of the ledger.",
     ),
+    "login": LazyCommand(
+        f"{_HERE}.logins", "login", "mirror", "Say who may look from other machines."
+    ),
 }
 
 

@@ -27,16 +27,22 @@ class Files:
     database: str
 
 
-def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Adds the connection options, `--dir` and `--database`; the command also gets `files`."""
-
-    @connection_options
-    @click.option(
+def folder_option(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds `--dir`; the command gets `folder`."""
+    option = click.option(
         "--dir",
         "folder",
         type=DIRECTORY,
         help=f"The mirror's folder. [default: {DEFAULT_FOLDER}, here or in a trial ledger]",
     )
+    return option(command)
+
+
+def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds the connection options, `--dir` and `--database`; the command also gets `files`."""
+
+    @connection_options
+    @folder_option
     @click.option(
         "--database",
         metavar="URL",

@@ -3,9 +3,9 @@
 from typing import Any, Final
 
 from fastapi import FastAPI
+
 from twinledger.ledger.read_token import MIRROR_METHOD
 from twinledger.mirror.reading.mirror import Mirror
-
 from twinledger.mirror.web.errors import answer_errors
 from twinledger.mirror.web.guard import Guard
 from twinledger.mirror.web.settings import Settings

@@ -1,0 +1,107 @@
+"""`twinledger mirror login`: who may look at a mirror that other machines can reach."""
+
+import functools
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import click
+
+from twinledger.cli.mirror.options import DEFAULT_FOLDER, folder_option
+from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.cli.shell.options import DIRECTORY, json_option
+from twinledger.cli.shell.output import print_fields, print_json, print_table
+from twinledger.mirror.web import logins
+from twinledger.mirror.web.settings import LOGINS_FILE
+
+
+@click.group(cls=ExampledGroup, example="twinledger mirror login add ana utility/ana")
+def login() -> None:
+    """Manages who may look at a mirror from other machines.
+
+    Each login stands for one identity of the ledger, and sees what that identity may read. A change
+    counts at once, also while the mirror runs.
+    """
+
+
+def _file_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds `--dir` and `--devnet`; the command gets `path`, the file of logins."""
+
+    @folder_option
+    @click.option(
+        "--devnet",
+        type=DIRECTORY,
+        envvar="TWINLEDGER_DEVNET",
+        help="Use the mirror of the trial ledger in this folder. [environment: TWINLEDGER_DEVNET]",
+    )
+    @functools.wraps(command)
+    def with_path(folder: Path | None, devnet: Path | None, **kwargs: Any) -> Any:
+        return command(path=(folder or (devnet or Path()) / DEFAULT_FOLDER) / LOGINS_FILE, **kwargs)
+
+    return with_path
+
+
+@login.command(
+    cls=ExampledCommand,
+    example="""
+twinledger mirror login add ana utility/ana
+twinledger mirror login add grafana utility/dashboard --generate
+""",
+)
+@click.argument("name")
+@click.argument("identity", metavar="MEMBER/NAME")
+@click.option("--generate", is_flag=True, help="Make up a password, and print it this once.")
+@click.option("--replace", is_flag=True, help="Change a login that exists; its sessions end.")
+@_file_options
+@json_option
+def add(name: str, identity: str, generate: bool, replace: bool, path: Path, as_json: bool) -> None:
+    """Adds the login NAME, which sees what the identity MEMBER/NAME may read.
+
+    It asks for a password of at least 12 characters, or without a terminal takes the first line of
+    standard input. The identity's key is not needed, and the login cannot sign anything.
+    """
+    password = logins.generate_password() if generate else _given_password(name)
+    logins.add(path, name, identity, password, replace=replace)
+    fields = {"name": name, "identity": identity, "file": str(path)}
+    _print(fields | {"password": password} if generate else fields, as_json)
+
+
+@login.command("list", cls=ExampledCommand, example="twinledger mirror login list")
+@_file_options
+@json_option
+def list_logins(path: Path, as_json: bool) -> None:
+    """Lists the logins, and the identity that each stands for."""
+    rows = [(each.name, each.identity) for each in logins.read(path).values()]
+    if as_json:
+        print_json([{"name": name, "identity": identity} for name, identity in rows])
+    elif rows:
+        print_table(["name", "identity"], rows)
+    else:
+        click.echo(f"There are no logins in {path}.")
+
+
+@login.command(cls=ExampledCommand, example="twinledger mirror login remove ana")
+@click.argument("name")
+@_file_options
+@json_option
+def remove(name: str, path: Path, as_json: bool) -> None:
+    """Removes a login. Its sessions, open pages and streams end."""
+    _print({"removed": name, "identity": logins.remove(path, name).identity}, as_json)
+
+
+def _given_password(name: str) -> str:
+    if sys.stdin.isatty():
+        prompt = f"Password for {name}"
+        return str(click.prompt(prompt, hide_input=True, confirmation_prompt=True, err=True))
+    try:
+        return sys.stdin.buffer.readline(8 * logins.PASSWORD_LENGTH_MAX).decode().rstrip("\r\n")
+    except UnicodeDecodeError:
+        raise click.UsageError("the password on standard input is not UTF-8") from None
+
+
+def _print(fields: dict[str, str], as_json: bool) -> None:
+    if as_json:
+        print_json(fields)
+    else:
+        print_fields(fields.items())

@@ -1,0 +1,111 @@
+"""The login in a real Chromium, and a page of another site that tries to use it."""
+
+import pytest
+from fastapi import FastAPI
+from fastapi.responses import HTMLResponse
+from playwright.sync_api import Page, expect
+
+from tests.integration.mirror.browser import DEADLINE_MS, chromium, settle
+from tests.integration.mirror.web.served import PASSWORD, in_a_thread, serving
+from twinledger.ledger.errors import LedgerError
+from twinledger.mirror.web import logins, origins
+from twinledger.mirror.web.server import Port
+from twinledger.mirror.web.settings import Settings
+
+__all__ = ["chromium"]
+
+ATTACK = """async (mirror) => {
+    const outcome = (start) => new Promise((done) =>
+        start(() => done("got in"), () => done("refused")));
+    const element = (tag, src) => outcome((onload, onerror) =>
+        document.body.append(Object.assign(document.createElement(tag), {src, onload, onerror})));
+    const socket = `${mirror}/_nicegui_ws/socket.io/?EIO=4&transport=`;
+    const sent = (url, options) => outcome((good, bad) =>
+        fetch(url, {credentials: "include", ...options}).then(good, bad));
+    await element("iframe", `${mirror}/`);
+    return [
+        await sent(`${mirror}/api/probe/identity`),
+        await sent(`${socket}polling`),
+        await sent(`${mirror}/logout`, {method: "POST", mode: "no-cors"}),
+        await element("script", `${mirror}/api/probe/identity`),
+        await outcome((onmessage, onerror) => Object.assign(
+            new WebSocket(`${socket.replace("https", "wss")}websocket`), {onmessage, onerror})),
+    ];
+}"""
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    with serving(tmp_path_factory.mktemp("mirror"), with_logins=True) as served:
+        yield served
+
+
+@pytest.fixture
+def other_site(served):
+    """The address of an empty page on another port. Chromium lets no mocked page reach loopback."""
+    site = FastAPI()
+    site.get("/")(lambda: HTMLResponse("<body>"))
+    settings = Settings("127.0.0.1:0", None, served.settings.certificate, served.settings.key)
+    with Port(settings) as port:
+        stop = in_a_thread(site, port)
+        yield port.url
+        stop()
+
+
+def type_in(page: Page, field: str, *texts: str) -> None:
+    """Fills in the form by keyboard alone, from the field that must have the focus."""
+    expect(page.get_by_label(field)).to_be_focused()
+    for text in texts:
+        page.keyboard.type(text)
+        page.keyboard.press("Enter" if text is texts[-1] else "Tab")
+
+
+def test_a_person_logs_in_by_keyboard_and_out_and_no_other_site_can_use_the_login(
+    served, other_site, chromium, monkeypatch
+):
+    name, context = served.new_login(), chromium.contexts[0]
+    context.set_default_timeout(DEADLINE_MS)
+    with context.new_page() as page:
+        page.goto(f"{served.url}/no-such-page?at=now")
+        type_in(page, "Name", name, "a wrong password")
+        expect(page.get_by_role("alert")).to_contain_text("The name or the password is wrong")
+        type_in(page, "Password", PASSWORD)
+        page.wait_for_url(f"{served.url}/no-such-page?at=now")
+        settle(page)
+        expect(page.get_by_text(f"Logged in as {name}")).to_be_visible()
+        assert page.evaluate("document.cookie") == ""
+
+        # Another port of the same host is the hardest case: the browser sends the cookie along.
+        refused, require_same_origin = [], origins.require_same_origin
+
+        def recorded(request):
+            try:
+                require_same_origin(request)
+            except LedgerError:
+                refused.append((request.scope["path"], bool(request.cookies)))
+                raise
+
+        monkeypatch.setattr(origins, "require_same_origin", recorded)
+        with context.new_page() as evil:
+            evil.goto(other_site)
+            assert evil.evaluate(ATTACK, served.url) == ["refused"] * 5
+        assert [with_cookie for _, with_cookie in refused] == [True] * 6
+
+        page.get_by_role("button", name="Log out").click()
+        page.wait_for_url(f"{served.url}/login")
+        page.go_back()
+        expect(page.get_by_role("heading", name="Log in")).to_be_visible()
+
+
+@pytest.mark.full
+def test_an_open_page_returns_to_the_form_when_its_login_is_removed(served, chromium):
+    name = served.new_login()
+    chromium.contexts[0].clear_cookies()
+    with chromium.contexts[0].new_page() as page:
+        page.set_default_timeout(DEADLINE_MS)
+        page.goto(served.url)
+        type_in(page, "Name", name, PASSWORD)
+        page.wait_for_url(f"{served.url}/")
+        settle(page)
+        logins.remove(served.logins, name)
+        expect(page.get_by_role("heading", name="Log in")).to_be_visible()

@@ -1,0 +1,171 @@
+"""A mirror on loopback without logins: other sites, errors, and clients that misbehave."""
+
+from contextlib import suppress
+
+import pytest
+import requests
+from websockets.exceptions import InvalidStatus
+
+from tests.integration.mirror.web.served import OWN_IDENTITY, serving, wait_until
+from tests.integration.mirror.web.sockets import POLLING, handshake, open_page, socket_of
+from twinledger.mirror.web import connections, guard, server
+
+WHO = "/api/probe/identity"
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    with serving(tmp_path_factory.mktemp("mirror"), with_logins=False) as served:
+        yield served
+
+
+def refusal(answer: requests.Response) -> tuple[int, str]:
+    assert answer.json().keys() == {"code", "message", "next_step"}
+    return answer.status_code, answer.json()["code"]
+
+
+def read_all(connection) -> bytes:
+    received = b""
+    with suppress(ConnectionResetError):
+        while part := connection.recv(1 << 20):
+            received += part
+    return received
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1:7480", "localhost:9000", "LOCALHOST", "[::1]:7480"])
+def test_the_mirror_acts_as_its_own_identity_also_through_a_tunnel(served, host):
+    assert served.get(WHO, headers={"Host": host}).json() == OWN_IDENTITY
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"Host": "evil.example:7480", "Origin": "http://evil.example:7480"},
+        {"Host": "127.0.0.1.evil.example"},
+        {"Host": "localhost.evil.example"},
+        {"Host": "evil.example@127.0.0.1"},
+        {"Host": "0.0.0.0:7480"},
+        {"X-Forwarded-For": "127.0.0.1"},
+        {"Forwarded": "for=192.0.2.1"},
+        {"X-Real-IP": "192.0.2.1"},
+        {"Via": "1.1 proxy"},
+    ],
+    ids=str,
+)
+def test_a_rebound_name_and_a_proxy_are_refused(served, headers):
+    assert refusal(served.get(WHO, headers=headers)) == (403, "NOT_LOCAL")
+
+
+@pytest.mark.parametrize("path", [WHO, POLLING])
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"Origin": "http://evil.example"},
+        {"Origin": "http://127.0.0.1:1"},
+        {"Origin": "null"},
+        {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Dest": "script"},
+        {"Sec-Fetch-Site": "same-site", "Sec-Fetch-Dest": "iframe"},
+    ],
+    ids=str,
+)
+def test_a_request_of_another_site_is_refused(served, path, headers):
+    assert refusal(served.get(path, headers=headers)) == (403, "CROSS_SITE")
+
+
+def test_another_site_may_link_to_the_mirror_but_not_send_a_form(served):
+    link = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Dest": "document"}
+    assert served.get(WHO, headers=link).ok
+    assert served.request("POST", "/api/probe/body", headers=link, json=[]).status_code == 403
+
+
+def test_a_websocket_opens_only_from_the_mirrors_own_pages(served):
+    with socket_of(served, {"Origin": served.url}) as websocket:
+        assert handshake(websocket, open_page(served, {}))
+    with (
+        pytest.raises(InvalidStatus, match="403"),
+        socket_of(served, {"Origin": "http://evil.example"}),
+    ):
+        pass
+
+
+def test_answers_cannot_be_framed_sniffed_stored_or_shared(served):
+    own = {"Origin": served.url}
+    for path in (WHO, "/api/none", "/no-such-page", "/healthz", POLLING):
+        headers = served.get(path, headers=own).headers
+        assert "frame-ancestors 'none'" in headers["Content-Security-Policy"]
+        assert ("script-src" in headers["Content-Security-Policy"]) == (path == "/no-such-page")
+        assert headers["X-Content-Type-Options"] == "nosniff"
+        assert headers["Cache-Control"] == "no-store"
+        assert "Access-Control-Allow-Origin" not in headers
+
+
+def test_the_errors_of_the_framework_have_the_form_of_all_others(served):
+    assert refusal(served.get("/api/none")) == (404, "URL_NOT_FOUND")
+    assert refusal(served.request("DELETE", WHO)) == (405, "BAD_REQUEST")
+    invalid = served.get(WHO + "?number=x")
+    assert refusal(invalid) == (400, "BAD_REQUEST")
+    assert "number: " in invalid.json()["message"]
+
+
+def test_a_fault_is_logged_and_not_disclosed(served, caplog):
+    answer = served.get("/api/probe/fault")
+    assert refusal(answer) == (500, "INTERNAL")
+    assert "a secret" in caplog.text
+    assert "a secret" not in answer.text
+
+
+def test_a_stream_that_fails_does_not_look_complete(served):
+    with pytest.raises(requests.RequestException):
+        served.get("/api/probe/stream?fail=true")
+
+
+def test_a_large_body_is_refused_whether_or_not_it_announces_its_length(served, monkeypatch):
+    monkeypatch.setattr(guard, "BODY", (10, 120))
+    assert served.request("POST", "/api/probe/body", json=[1]).json() == 1
+    for body in (b"[1,2,3,4,5,6]", iter([b"[1,2,3,", b"4,5,6]"])):
+        assert refusal(served.request("POST", "/api/probe/body", data=body)) == (413, "TOO_LARGE")
+
+
+def test_a_body_that_does_not_come_is_given_up(served, monkeypatch):
+    monkeypatch.setattr(guard, "BODY", (10, 0.01))
+    with served.connect() as connection:
+        connection.sendall(
+            b"POST /api/probe/body HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n"
+        )
+        assert connection.recv(1000).startswith(b"HTTP/1.1 408")
+
+
+def test_a_header_without_end_is_refused(served, monkeypatch):
+    monkeypatch.setattr(connections, "IDLE_S", 1000)
+    with served.connect() as connection:
+        connection.sendall(b"GET /healthz HTTP/1.1\r\nX: " + b"x" * 40_000)
+        assert b"200" not in read_all(connection)
+
+
+@pytest.mark.parametrize("sent", [b"", b"GET /healthz HTTP/1.1\r\nHost: loc"])
+def test_a_silent_or_slow_connection_is_closed(served, monkeypatch, sent):
+    with served.connect() as connection:
+        connection.sendall(sent)
+        monkeypatch.setattr(connections, "IDLE_S", 0)
+        assert read_all(connection) == b""
+
+
+def test_a_client_that_does_not_read_is_disconnected(served, monkeypatch):
+    monkeypatch.setattr(server, "SEND_S", 0.01)
+    with served.connect() as connection:
+        connection.sendall(
+            b"GET /api/probe/stream?size=1000000 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        )
+        assert connection.recv(1)
+        wait_until(lambda: connection.getsockname() not in served.port.listener._open)
+        read_all(connection)
+
+
+def test_stopping_ends_open_streams_without_an_error(served, caplog):
+    """The last test: it stops the server."""
+    with served.connect() as connection, socket_of(served, {}):
+        connection.sendall(b"GET /api/probe/stream HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        assert connection.recv(1)
+        served.stop()
+        read_all(connection)
+    assert not caplog.records
