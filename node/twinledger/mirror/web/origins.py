@@ -36,8 +36,10 @@ def require_local(request: HTTPConnection) -> None:
     """
     if not _is_loopback(request.headers.get("host", "")):
         raise LedgerError(Code.NOT_LOCAL, "this request names another host")
-    if any(name.startswith(_PROXY_HEADERS) for name in request.headers):
-        raise LedgerError(Code.NOT_LOCAL, "this request came through a proxy")
+    # By default nginx adds no header, and shows itself only by speaking HTTP/1.0.
+    is_old = request.scope.get("http_version") == "1.0"
+    if is_old or any(name.startswith(_PROXY_HEADERS) for name in request.headers):
+        raise LedgerError(Code.NOT_LOCAL, "this request seems to come through a proxy")
 
 
 def is_encrypted(request: HTTPConnection) -> bool:

@@ -5,6 +5,7 @@ import re
 from base64 import urlsafe_b64encode
 from collections import Counter
 from contextlib import ExitStack
+from typing import Any
 
 import pytest
 import requests
@@ -29,6 +30,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import make_token
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.web import connections, guard, logins, pages
+from twinledger.mirror.web.limits import Allowance
 
 WHO = "/api/probe/identity"
 BROWSER = {"Accept": "text/html,*/*", "Sec-Fetch-Site": "none"}
@@ -47,7 +49,11 @@ def name(served) -> str:
 
 def bearer(served: Served, name: str, **changes) -> dict[str, str]:
     chain, identity = served.mirrored.chain, f"utility/{name}"
-    fields = {"signer": signer(identity).key, "identity": identity, "now_us": chain.now_us}
+    fields: dict[str, Any] = {
+        "signer": signer(identity).key,
+        "identity": identity,
+        "now_us": chain.now_us,
+    }
     fields |= {"chain_id": chain.genesis.chain_id, "node": "utility-1", "method": "/mirror"}
     token = make_token(**fields | changes)
     return {"Authorization": f"Bearer {urlsafe_b64encode(token).decode()}"}
@@ -134,7 +140,7 @@ def test_guessing_is_throttled_alike_for_every_name_and_locks_nobody_out(served,
 
 def test_a_signed_token_stands_for_its_identity_where_it_was_made_for(served, name):
     assert served.get(WHO, headers=bearer(served, name)).json() == f"utility/{name}"
-    wrong = [
+    wrong: list[dict[str, Any]] = [
         {"method": "/tiles"},
         {"node": "maker-1"},
         {"chain_id": b""},
@@ -182,7 +188,7 @@ def test_a_login_that_asks_too_often_is_told_when_to_come_back(served, name, mon
     layer = served.app.middleware_stack
     while not isinstance(layer, guard.Guard):
         layer = layer.app
-    monkeypatch.setattr(layer, "_requests", guard.Allowance(2, 3600, lambda: 0))
+    monkeypatch.setattr(layer, "_requests", Allowance(2, 3600, lambda: 0))
     answers = [served.get(WHO, auth=(name, PASSWORD)) for _ in range(3)]
     assert [each.headers.get("Retry-After") for each in answers] == [None, None, "3600"]
 

@@ -56,6 +56,12 @@ def test_a_rebound_name_and_a_proxy_are_refused(served, headers):
     assert refusal(served.get(WHO, headers=headers)) == (403, "NOT_LOCAL")
 
 
+def test_a_request_as_nginx_forwards_it_by_default_is_refused(served):
+    with served.connect() as connection:
+        connection.sendall(b"GET /metrics HTTP/1.0\r\nHost: 127.0.0.1:7480\r\n\r\n")
+        assert b"NOT_LOCAL" in read_all(connection)
+
+
 @pytest.mark.parametrize("path", [WHO, POLLING])
 @pytest.mark.parametrize(
     "headers",
