@@ -39,6 +39,8 @@ def guard_messages() -> None:
     for event in handlers.keys() - {"connect", "disconnect", "log"}:
         handlers[event] = _for_own_pages(handlers[event])
     del handlers["log"]  # with it a browser writes whatever it likes into the mirror's log
+    for logger in (core.sio.logger, core.sio.eio.logger):
+        logger.handlers.clear()  # they print a visitor's text as it is, past the program's own log
 
 
 def drop_surplus(scope: Scope, visitor: Visitor) -> None:

@@ -1,6 +1,7 @@
 """A mirror with real TLS and logins."""
 
 import json
+import logging
 import re
 from base64 import urlsafe_b64encode
 from collections import Counter
@@ -306,6 +307,7 @@ def test_a_page_is_of_no_use_to_another_session(served, name, monkeypatch, caplo
         call(own, "event", {"client_id": page_id, "by": "owner"})
     assert events == ["owner"]
     assert "forged" not in caplog.text
+    assert not logging.getLogger("engineio.server").handlers
 
 
 def test_a_polling_socket_is_of_no_use_to_another_session(served, name):
