@@ -107,12 +107,14 @@ def submit(
 
 @tx.command(example="twinledger tx sign one.jsonl --devnet D > signed.json")
 @click.argument("file", type=click.File("rb"), metavar="FILE|-")
+@json_option
 @connection_options
-def sign(file: BinaryIO, connection: Connection) -> None:
+def sign(file: BinaryIO, as_json: bool, connection: Connection) -> None:  # noqa: ARG001
     """Signs one transaction and prints it as JSON, without sending it.
 
     FILE has one line, as for `tx submit`. No node is asked. Post the output to a mirror within five
-    minutes (docs/rest.md). Whoever has it can send it, but it takes effect only once.
+    minutes (docs/rest.md). Whoever has it can send it, but it takes effect only once. The
+    output is JSON in any case; with --json errors are too.
     """
     print_json(transaction_pb2.SignedTransaction.FromString(sign_line(file, connection).raw))
 

@@ -60,6 +60,14 @@ def require_equal(proven: object, stored: object, subject: str) -> None:
         raise error
 
 
+def header_at(view: View, height: int) -> BlockHeader:
+    """Returns a block's header, after comparing it with the other columns of its row."""
+    block = chain.block(view, height)
+    derived = (block.header.time_us, block.header.hash())
+    require_equal(derived, (block.time_us, block.hash), f"the time or hash of block {height}")
+    return block.header
+
+
 def require_header(block: claims.BlockProof, header: BlockHeader) -> None:
     """Compares a claim's block with the mirror's."""
     require_equal(block.header, header.encode(), f"the header of block {header.height}")
@@ -178,13 +186,14 @@ def version_of(view: View, twin_id: str, key: str) -> int | None:
 def update_row(view: View, twin_id: str, version: int) -> Row[Any] | None:
     """Returns an update's transaction with `twin_id`, `version` and `update_authors`, or None."""
     updates = schema.updates.c
-    return view.row(
+    row: Row[Any] | None = view.row(
         select(schema.transactions, updates.twin_id, updates.version)
         .add_columns(updates.authors.label("update_authors"))
         .where(updates.twin_id == twin_id, updates.version == version)
         .where(updates.height == _TRANSACTIONS.height)
         .where(updates.transaction_index == _TRANSACTIONS.transaction_index)
     )
+    return row
 
 
 def signed_update(view: View, row: Row[Any]) -> TwinUpdate:

@@ -25,6 +25,7 @@ from twinledger.proofs.wording.operations import describe
 from twinledger.queries.updates import WHOLE_BLOCK, updates_of
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.operations.telemetry import Record
+from twinledger.twins.records import TwinRecord
 from twinledger.v1 import twin_service_pb2 as pb
 
 WATCHED_MAX: Final = 100
@@ -74,6 +75,24 @@ def of_twin(
             break
     more = bool(rows) and rows[-1].version < version
     return paging.page(_entries(view, twin.twin_id, updates), [version] if more else None)
+
+
+def of_version(view: View, twin_id: str, version: int) -> HistoryEntry:
+    """Returns the update that gave a twin a version. Raises UPDATE_NOT_FOUND or PRUNED."""
+    twin = view.twin(twin_id)
+    require_version(twin, version)
+    rows = view.rows(_locations().where(_UPDATES.twin_id == twin_id, _UPDATES.version == version))
+    if not rows:
+        raise LedgerError(Code.PRUNED, "the mirror lacks the block of that update")
+    updates = [TwinUpdate.from_message(view.visibility.update(each)) for each in _read(view, rows)]
+    return _entries(view, twin.twin_id, updates)[0]
+
+
+def require_version(twin: TwinRecord, version: int) -> None:
+    """Raises UPDATE_NOT_FOUND unless a twin has had a version."""
+    if not 1 <= version <= twin.version:
+        detail = f"{twin.twin_id} has the versions 1 to {twin.version}"
+        raise LedgerError(Code.UPDATE_NOT_FOUND, detail)
 
 
 def recent(view: View, *, limit: int = 10) -> tuple[HistoryEntry, ...]:

@@ -24,9 +24,8 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import chain, comparing
+from twinledger.mirror.reading import chain, comparing, history
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.claims import PartsClaim, PropertyClaim, StateClaim, TwinClaim
@@ -179,7 +178,7 @@ async def _fetch(mirror: Mirror, identity: str, question: Question, rate: float)
 def _rights(view: View) -> ProofVisibility:
     def updates_in(height: int) -> Iterator[TwinUpdate]:
         rows = comparing.transactions_of(view, height)
-        header = chain.block(view, height).header
+        header = comparing.header_at(view, height)
         return updates_of(header, [row.signed for row in rows], [row.receipt for row in rows])
 
     return ProofVisibility(view.visibility, updates_in)
@@ -199,7 +198,7 @@ def _value(
         attempts = [_leaf(view, rights, twin_id, key, view.height, current)]
         written = None if current is None else comparing.version_of(view, twin_id, key)
         return attempts + ([] if written is None else _if_permitted(view, twin_id, written))
-    _require_version(twin.twin_id, version, twin.version)
+    history.require_version(twin, version)
     if kind is state_kinds.SERIES:
         return _sample(view, twin_id, key, version, time_us)
     return _written(view, twin_id, key, version)
@@ -263,7 +262,7 @@ def _leaf(
     height: int,
     expected: comparing.Leaf | None,
 ) -> _Attempt:
-    header = chain.block(view, height).header
+    header = comparing.header_at(view, height)
 
     def check(claim: PropertyClaim) -> None:
         rights.require_no_neighbour(claim)
@@ -275,8 +274,7 @@ def _leaf(
 
 
 def _update(view: View, twin_id: str, version: int) -> list[_Attempt]:
-    twin = view.twin(twin_id)
-    _require_version(twin.twin_id, version, twin.version)
+    history.require_version(view.twin(twin_id), version)
     if attempts := _if_permitted(view, twin_id, version):
         return attempts
     if comparing.update_row(view, twin_id, version) is None:
@@ -308,22 +306,22 @@ def _transaction(view: View, transaction_id: bytes) -> list[_Attempt]:
 
 
 def _outcome(view: View, row: Row[Any]) -> _Attempt:
-    header = chain.block(view, row.height).header
+    header = comparing.header_at(view, row.height)
     question = proofs.transaction(bytes.fromhex(row.transaction_id))
     return _Attempt(question, partial(comparing.require_outcome, header, row))
 
 
 def _block(view: View, height: int) -> list[_Attempt]:
-    block = chain.block(view, height)
+    block, header = chain.block(view, height), comparing.header_at(view, height)
     header_alone = _Attempt(
         proofs.block_transactions(height),
-        lambda claim: comparing.require_header_alone(claim, block.header),
+        lambda claim: comparing.require_header_alone(claim, header),
     )
     if block.transactions is None:  # hidden from the identity, or missing in the mirror
         return [header_alone]
     _rights(view).require_whole()
     rows = comparing.transactions_of(view, height)
-    return [_Attempt(proofs.block(height), partial(comparing.require_block, block.header, rows))]
+    return [_Attempt(proofs.block(height), partial(comparing.require_block, header, rows))]
 
 
 def _totals(
@@ -333,7 +331,7 @@ def _totals(
     keys, rights = covering_keys(twin_id, series, from_us, to_us, hourly=hourly), _rights(view)
     for key in keys:
         rights.require_state(key.encode())
-    header, periods = chain.block(view, view.height).header, comparing.stored_totals(view, keys)
+    header, periods = comparing.header_at(view, view.height), comparing.stored_totals(view, keys)
 
     def check(claim: StateClaim) -> None:
         rights.require_no_neighbour(claim)
@@ -344,7 +342,7 @@ def _totals(
 
 
 def _record(view: View, key: bytes) -> _Attempt:
-    rights, header = _rights(view), chain.block(view, view.height).header
+    rights, header = _rights(view), comparing.header_at(view, view.height)
     rights.require_state(key)
     stored = view.state.get(key)
 
@@ -360,7 +358,7 @@ def _readable_parts(view: View, claim: TwinClaim) -> _Attempt | None:
     """Checks a whole twin's claim; returns the attempt at a smaller one if parts are hidden."""
     keys = [leaf.key for leaf in claim.leaves]
     readable = set(_rights(view).readable_keys(view.twin(claim.id).twin_id, keys))
-    header = chain.block(view, view.height).header
+    header = comparing.header_at(view, view.height)
     comparing.require_header(claim.twin.block, header)
     comparing.require_twin(view, claim, readable)
     if len(readable) == len(keys):
@@ -376,11 +374,6 @@ def _readable_parts(view: View, claim: TwinClaim) -> _Attempt | None:
 
     wanted = {claim.id: [key.decode() for key in readable]}
     return _Attempt(proofs.parts(wanted, at=view.height), check)
-
-
-def _require_version(twin_id: TwinId, version: int, newest: int) -> None:
-    if not 1 <= version <= newest:
-        raise LedgerError(Code.UPDATE_NOT_FOUND, f"{twin_id} has the versions 1 to {newest}")
 
 
 def _partly_hidden() -> LedgerError:

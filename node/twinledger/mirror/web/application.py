@@ -1,15 +1,11 @@
 """Makes the web application, to which the other parts add their routes."""
 
-from typing import Final
-
 from fastapi import FastAPI
-from twinledger.mirror.reading.mirror import Mirror
 
+from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.web.errors import answer_errors
 from twinledger.mirror.web.guard import Guard
 from twinledger.mirror.web.settings import Settings
-
-OPENAPI_PATH: Final = "/api/v1/openapi.json"
 
 
 def create(mirror: Mirror, settings: Settings) -> FastAPI:
@@ -18,7 +14,7 @@ def create(mirror: Mirror, settings: Settings) -> FastAPI:
     app = FastAPI(
         title="twinledger mirror",
         version="1",
-        openapi_url=OPENAPI_PATH,
+        openapi_url=None,
         docs_url=None,
         redoc_url=None,
         redirect_slashes=False,

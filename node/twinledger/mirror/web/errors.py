@@ -37,7 +37,9 @@ _BY_CODE: Final = {
     Code.LOGIN_OVER_LIMIT: HTTPStatus.TOO_MANY_REQUESTS,
     Code.TOO_LARGE: HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
     Code.REQUEST_TIMEOUT: HTTPStatus.REQUEST_TIMEOUT,
+    Code.PROPERTY_NOT_FOUND: HTTPStatus.NOT_FOUND,
     Code.PRUNED: HTTPStatus.GONE,
+    Code.CURSOR_CUT_OFF: HTTPStatus.GONE,
     # These are about a transaction that was sent. With 401 a browser would ask for a password.
     Code.UNKNOWN_SIGNER: HTTPStatus.FORBIDDEN,
     Code.BAD_SIGNATURE: HTTPStatus.FORBIDDEN,

@@ -1,0 +1,147 @@
+"""The asker behind a request, and the parameters that many routes share."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Annotated, Any, Final, TypeVar
+
+from fastapi import Depends, Path, Query, Request
+from fastapi.dependencies.models import Dependant
+
+from twinledger.client.typed_times import block_time, parse_time, relative_time
+from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.reading import chain, filters
+from twinledger.mirror.reading.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.web.visitors import identity_of, mirror_of
+
+Answer = TypeVar("Answer")
+
+_TIME: Final = "ISO 8601 (UTC unless it has a zone), microseconds since 1970, or such as `now-2h`."
+
+
+@dataclass(frozen=True, slots=True)
+class Asking:
+    """One request to the API.
+
+    Attributes:
+        request: The request.
+        where: The filter in its parameters, if the route takes one.
+    """
+
+    request: Request
+    where: Filter = EVERY_TWIN
+
+    @property
+    def mirror(self) -> Mirror:
+        """The mirror that answers."""
+        return mirror_of(self.request)
+
+    @property
+    def identity(self) -> IdentityName:
+        """The identity whose policies decide. Raises once the visitor's login has ended."""
+        return identity_of(self.request)
+
+    async def ask(
+        self, question: Callable[..., Answer], /, *args: Any, at: str | None = None, **kwargs: Any
+    ) -> Answer:
+        """Returns ``question(view, *args, **kwargs)``; `at` is the parameter of that name."""
+        height = await self._height(at)
+        return await self.mirror.ask(self.identity, question, *args, at=height, **kwargs)
+
+    async def _height(self, at: str | None) -> int | None:
+        number = time_of("at", at)
+        if at is None or number is None or at.removeprefix("-").isdecimal():
+            return number
+        return await self.mirror.ask(self.identity, chain.height_at, block_time(at, number))
+
+
+def time_of(name: str, text: str | None) -> int | None:
+    """Returns the microseconds of a parameter that is a time, or raises BAD_REQUEST."""
+    if text is None:
+        return None
+    try:
+        time_us = relative_time(text) or parse_time(text)[0]
+    except (ValueError, OverflowError):
+        detail = f"{name}: {excerpt(text)} is not like 2027-03-01T08:00Z or now-2h; write + as %2B"
+        raise LedgerError(Code.BAD_REQUEST, detail) from None
+    if not INT_MIN <= time_us <= INT_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"{name}: it must fit in 64 bits")
+    return time_us
+
+
+async def _asking(request: Request) -> Asking:
+    # A misspelt parameter must not be ignored: the answer would be to another question.
+    for name, _ in _undeclared(request):
+        known = ", ".join(_declared(request.scope["route"].dependant)) or "none"
+        raise LedgerError(Code.BAD_REQUEST, f"no parameter {excerpt(name)} here; there is {known}")
+    return Asking(request)
+
+
+async def _filtering(request: Request) -> Asking:
+    return Asking(request, filters.parse(_undeclared(request)))
+
+
+def _undeclared(request: Request) -> list[tuple[str, str]]:
+    declared = set(_declared(request.scope["route"].dependant))
+    return [pair for pair in request.query_params.multi_items() if pair[0] not in declared]
+
+
+def _declared(dependant: Dependant) -> Iterator[str]:
+    yield from (parameter.alias for parameter in dependant.query_params)
+    for each in dependant.dependencies:
+        yield from _declared(each)
+
+
+Asker = Annotated[Asking, Depends(_asking)]
+"""For a route that refuses parameters that it does not declare."""
+FilteringAsker = Annotated[Asking, Depends(_filtering)]
+"""For a route that reads them as a filter on twins; give it `FILTERS` as `openapi_extra`."""
+
+
+def _filter(name: str, description: str, schema: dict[str, Any]) -> dict[str, Any]:
+    return {"name": name, "in": "query", "description": description, "schema": schema}
+
+
+FILTERS: Final = {
+    "parameters": [
+        _filter("model", "Only twins of this model.", {"type": "string"}),
+        _filter("owner", "Only twins of this member.", {"type": "string"}),
+        _filter("id", "Only twins whose id contains this text.", {"type": "string"}),
+        _filter("retired", "Only retired twins, or only others.", {"type": "boolean"}),
+        _filter(
+            "conditions",
+            "Any other parameter tests a value: `PATH=VALUE` or `PATH.OPERATOR=VALUE`, such as"
+            f" `pressure.gt=5`. The operators are {', '.join(filters.Operator)}. A path is a"
+            " reported property, or else the last sample of a series; `reported/`, `desired/` or"
+            " `telemetry/` before it says which.",
+            {"type": "object", "additionalProperties": {"type": "string"}},
+        )
+        | {"style": "form", "explode": True, "example": {"pressure.gt": "5"}},
+    ]
+}
+
+TwinId = Annotated[str, Path(description="The twin's id.", examples=["pump-7"])]
+ValuePath = Annotated[
+    str, Path(description="The path of a property, or the name of a series.", examples=["flow"])
+]
+At = Annotated[
+    str | None,
+    Query(description="Read the ledger as it was at a height (a bare number) or a block time."),
+]
+Time = Annotated[
+    str | None,
+    Query(
+        description="Read the values that held at this time, by the devices' clocks where they were"
+        f" stated. {_TIME}"
+    ),
+]
+From = Annotated[
+    str | None, Query(alias="from", description=f"The beginning. {_TIME}", examples=["2027-03-01"])
+]
+To = Annotated[
+    str | None, Query(description="The end, which is excluded.", examples=["2027-03-02"])
+]
+After = Annotated[str | None, Query(description="Where to continue; `next` has it filled in.")]

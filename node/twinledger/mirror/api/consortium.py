@@ -1,0 +1,89 @@
+"""Routes for what every identity may read: members, identities, proposals and models.
+
+They show the newest height, also on later pages: the mirror keeps no earlier forms of them.
+"""
+
+from collections.abc import Callable
+from typing import Annotated, Any, Final
+
+from fastapi import APIRouter, Path, Query, Response
+
+from twinledger.consortium.governance.proposals import proposal_key
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
+from twinledger.ledger import names
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.mirror.api.answering import ProofWish, describe, page_answer
+from twinledger.mirror.api.asking import After, Asker
+from twinledger.mirror.reading import consortium, proving
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.consortium import ProposalDetail
+from twinledger.mirror.reading.view import View
+from twinledger.twins.models import ModelRecord, model_key
+
+router: Final = APIRouter(tags=["Consortium"])
+
+_Limit = Annotated[int, Query(ge=1, description="The most entries.")]
+
+
+async def _record(
+    asker: Asker, wish: ProofWish, key: bytes, question: Callable[[View], Any]
+) -> Response:
+    if not wish.wanted:
+        return await wish.proven(await asker.ask(question), key.decode(), None)
+    content, proof = await proving.prove_record(asker.mirror, asker.identity, key, question)
+    return await wish.proven(content, key.decode(), proof)
+
+
+@router.get("/members", **describe(Consortium, proof=True))
+async def get_members(asker: Asker, wish: ProofWish) -> Response:
+    """Returns the members with their admins and nodes, and the limits and rules they agreed on."""
+    return await _record(asker, wish, CONSORTIUM_KEY, consortium.current)
+
+
+@router.get("/identities", **describe(Page[IdentityRecord]))
+async def list_identities(
+    asker: Asker,
+    member: Annotated[str | None, Query(description="Only those of this member.")] = None,
+    limit: _Limit = 100,
+    after: After = None,
+) -> Response:
+    """Returns identities by name, as they are now."""
+    page = await asker.ask(consortium.identities, member=member, limit=limit, after=after)
+    return await page_answer(asker.request, page)
+
+
+@router.get("/proposals", **describe(Page[ProposalDetail]))
+async def list_proposals(asker: Asker, limit: _Limit = 100, after: After = None) -> Response:
+    """Returns proposals as they are now, the newest first."""
+    page = await asker.ask(consortium.proposals, limit=limit, after=after)
+    return await page_answer(asker.request, page)
+
+
+@router.get("/proposals/{number}", **describe(ProposalDetail, proof=True))
+async def get_proposal(
+    asker: Asker,
+    wish: ProofWish,
+    number: Annotated[int, Path(ge=1, le=INT_MAX, description="Its number.", examples=[1])],
+) -> Response:
+    """Returns a proposal with its votes and its plan. A proof covers `proposal`, not the plan."""
+    key = proposal_key(number)
+    return await _record(asker, wish, key, lambda view: consortium.proposal(view, number))
+
+
+@router.get("/models", **describe(Page[ModelRecord]))
+async def list_models(asker: Asker, limit: _Limit = 100, after: After = None) -> Response:
+    """Returns the registered models by id."""
+    page = await asker.ask(consortium.models, limit=limit, after=after)
+    return await page_answer(asker.request, page)
+
+
+@router.get("/models/{model}", **describe(ModelRecord, proof=True))
+async def get_model(
+    asker: Asker,
+    wish: ProofWish,
+    model: Annotated[str, Path(description="Its id.", examples=["dtmi:maker:Pump;1"])],
+) -> Response:
+    """Returns a registered model."""
+    key = model_key(names.model(model))
+    return await _record(asker, wish, key, lambda view: consortium.model(view, model))

@@ -1,0 +1,35 @@
+"""All routes of the API in one router, with its description for programs and for people."""
+
+from functools import cache
+from typing import Any, Final
+
+from fastapi import APIRouter, Response
+from fastapi.responses import HTMLResponse, JSONResponse
+
+from twinledger.mirror.api import chain, consortium, events, series, submitting, twins
+from twinledger.mirror.api.description import description
+from twinledger.mirror.api.page import page
+
+router: Final = APIRouter(prefix="/api/v1", generate_unique_id_function=lambda route: route.name)
+
+for _part in (twins, series, chain, submitting, events, consortium):
+    router.include_router(_part.router)
+
+
+@cache
+def document() -> dict[str, Any]:
+    """Returns the OpenAPI description."""
+    return description(router.routes)
+
+
+@router.get("/openapi.json", include_in_schema=False)
+def get_description() -> Response:
+    """Answers with the OpenAPI description."""
+    return JSONResponse(document())
+
+
+@router.get("", include_in_schema=False)
+@router.get("/", include_in_schema=False)
+def get_page() -> Response:
+    """Answers with the description for people."""
+    return HTMLResponse(page(document()))

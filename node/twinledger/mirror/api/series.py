@@ -1,0 +1,156 @@
+"""Routes for values over time: samples, buckets, totals and rankings."""
+
+from dataclasses import dataclass
+from operator import attrgetter
+from typing import Annotated, Final
+
+from fastapi import APIRouter, Path, Query, Response
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.api.answering import ProofWish, describe
+from twinledger.mirror.api.asking import (
+    FILTERS,
+    Asker,
+    At,
+    FilteringAsker,
+    From,
+    To,
+    TwinId,
+    ValuePath,
+    time_of,
+)
+from twinledger.mirror.api.exporting import Format, ListWish, whole_answer
+from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
+from twinledger.mirror.reading import proving, ranking, samples
+from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
+from twinledger.mirror.reading.ranking import Statistic
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.checking.totals import totals_in
+from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
+
+router: Final = APIRouter(tags=["Series"])
+
+_SAMPLE_COLUMNS: Final = (
+    *time_columns("time", attrgetter("time_us")),
+    *fields(value=Kind.VALUE, version=Kind.INTEGER),
+    Column("authors", Kind.TEXT, lambda sample: " ".join(sample.authors)),
+)
+_FIGURES: Final = fields(
+    count=Kind.INTEGER, min=Kind.DOUBLE, max=Kind.DOUBLE, sum=Kind.DOUBLE, mean=Kind.DOUBLE
+)
+_BUCKET_COLUMNS: Final = (*time_columns("time", attrgetter("from_us")), *_FIGURES)
+_RANKING_COLUMNS: Final = (
+    *fields(id=Kind.TEXT, model=Kind.TEXT, owner=Kind.TEXT, unit=Kind.TEXT),
+    *_FIGURES,
+    Column("authors", Kind.TEXT, lambda twin: " ".join(twin.reporters.authors)),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class SeriesTotals:
+    """The totals that the ledger itself keeps of a series.
+
+    Attributes:
+        totals: Those of the whole range.
+        periods: The months, days and hours that make it up, in order.
+        height: The height at which they were read.
+    """
+
+    twin_id: str
+    series: str
+    totals: Totals
+    periods: tuple[Totals, ...]
+    height: int
+
+
+@router.get("/twins/{twin}/samples/{path:path}", **describe(Page[Sample] | Chart, files=True))
+async def list_samples(
+    asker: Asker,
+    wish: ListWish,
+    twin: TwinId,
+    path: ValuePath,
+    start: From = None,
+    to: To = None,
+    every: Annotated[
+        str | None,
+        Query(
+            description="Send count, min, max, sum and mean for buckets of this length instead,"
+            " such as `30s`, `5m`, `1h` or `1d`. They come in one answer, without pages."
+        ),
+    ] = None,
+    at: At = None,
+) -> Response:
+    """Returns the samples of a series, or the values that a property has had, by time."""
+    period, stem = {"from_us": time_of("from", start), "to_us": time_of("to", to)}, f"{twin}-{path}"
+    if every is None:
+        columns = _SAMPLE_COLUMNS
+        return await wish.answer(asker, stem, columns, samples.page, twin, path, at=at, **period)
+    if wish.limit or wish.after:
+        raise LedgerError(Code.BAD_REQUEST, "buckets have no pages: leave out limit and after")
+    every_us = samples.parse_every(every)
+    chart = await asker.ask(samples.chart, twin, path, at=at, every_us=every_us, **period)
+    return await whole_answer(wish.form, chart, stem, _BUCKET_COLUMNS, chart.buckets)
+
+
+@router.get("/twins/{twin}/totals/{series:path}", **describe(SeriesTotals, proof=True))
+async def get_totals(
+    asker: Asker,
+    wish: ProofWish,
+    twin: TwinId,
+    series: Annotated[str, Path(description="The name of a series.", examples=["flow"])],
+    start: Annotated[
+        str, Query(alias="from", description="A full hour of UTC.", examples=["2027-03-01"])
+    ],
+    to: Annotated[str, Query(description="A later one, excluded.", examples=["2027-03-02"])],
+    hourly: Annotated[
+        bool, Query(description="List every hour, so that samples can be checked against a proof.")
+    ] = False,
+) -> Response:
+    """Returns count, minimum, maximum, sum and mean of a series over whole hours."""
+    question = (twin, series, time_of("from", start) or 0, time_of("to", to) or 0)
+    if not wish.wanted:
+        return await wish.proven(await asker.ask(_totals, *question, hourly), twin, None)
+    # The answer is taken from the proof, which agrees with the tables, so both are of one height.
+    proof = await proving.prove_totals(asker.mirror, asker.identity, *question, hourly=hourly)
+    proven = totals_in(proof.proven.disclosed)
+    periods, height = tuple(proven.periods if proven else ()), proof.proven.claim.header.height
+    totals = SeriesTotals(twin, series, combined(periods), periods, height)
+    return await wish.proven(totals, f"{twin}-{series}-totals", proof)
+
+
+def _totals(
+    view: View, twin_id: str, series: str, from_us: int, to_us: int, hourly: bool
+) -> SeriesTotals:
+    keys = covering_keys(twin_id, series, from_us, to_us, hourly=hourly)
+    if not view.visibility.reads_series(view.twin(twin_id).twin_id, series):
+        detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
+        raise LedgerError(Code.ACCESS_DENIED, detail)
+    periods = tuple(of_periods(keys, view.state.get))
+    return SeriesTotals(twin_id, series, combined(periods), periods, view.height)
+
+
+@router.get("/ranking/{path:path}", **describe(Ranking, files=True), openapi_extra=FILTERS)
+async def rank_twins(
+    asker: FilteringAsker,
+    path: ValuePath,
+    start: From = None,
+    to: To = None,
+    by: Annotated[Statistic, Query(description="The figure to rank by.")] = Statistic.MEAN,
+    ascending: Annotated[bool, Query(description="Put the least first.")] = False,
+    limit: Annotated[int, Query(ge=1, description="The most twins.")] = 20,
+    form: Format = "json",
+    at: At = None,
+) -> Response:
+    """Returns the twins with the greatest figure in a period, and who reported their values."""
+    result = await asker.ask(
+        ranking.rank,
+        path,
+        asker.where,
+        at=at,
+        from_us=time_of("from", start),
+        to_us=time_of("to", to),
+        by=by,
+        ascending=ascending,
+        limit=limit,
+    )
+    return await whole_answer(form, result, f"ranking-{path}", _RANKING_COLUMNS, result.twins)

@@ -1,0 +1,163 @@
+"""The route that passes a signed transaction to the node. The mirror holds no user's key."""
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from http import HTTPStatus
+from typing import Annotated, Any, Final
+
+from fastapi import APIRouter, Query, Request, Response
+
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.ledger import Ledger
+from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
+from twinledger.client.sending.sender import rejected
+from twinledger.client.sending.transactions import (
+    TRANSACTION_BYTES_MAX,
+    Deliveries,
+    SignedTransaction,
+    check_size,
+)
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.ledger import json_form
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import RANGES
+from twinledger.ledger.receipt import Refusal
+from twinledger.ledger.transaction import assemble, transaction_id
+from twinledger.ledger.wire import read_message
+from twinledger.mirror.api.answering import BYTES, JSON, describe, json_answer
+from twinledger.mirror.api.asking import Asker
+from twinledger.mirror.api.schemas import schema_of
+from twinledger.mirror.reading.proving import node_calls_per_second
+from twinledger.mirror.web.errors import ErrorBody, body_of, status_of
+from twinledger.proofs import signed_transactions
+from twinledger.twins.visibility import sees_detail
+from twinledger.v1 import transaction_pb2
+
+router: Final = APIRouter(tags=["Chain"])
+
+WAITING_S: Final = 30.0
+_FOLLOWING_S: Final = 5.0
+"""How long a certified transaction's answer waits for the mirror to store its block."""
+_BODY_BYTES_MAX: Final = {
+    BYTES: TRANSACTION_BYTES_MAX,
+    JSON: 2 * TRANSACTION_BYTES_MAX + (64 << 10),
+}
+
+
+@dataclass(frozen=True)
+class Rejection(ErrorBody):
+    """The error of a transaction that is in a block, but had no effect and never will."""
+
+    receipt: TransactionReceipt
+
+
+def _description() -> dict[str, Any]:
+    def answer(description: str, kind: Any) -> dict[str, Any]:
+        return {"description": description, "content": {JSON: {"schema": schema_of(kind)}}}
+
+    described = describe(TransactionStatus)
+    described["responses"] |= {
+        HTTPStatus.ACCEPTED.value: answer("The node has accepted it.", TransactionStatus),
+        HTTPStatus.CONFLICT.value: answer(
+            "It had no effect. It has a `receipt` if it is in a block.", Rejection | ErrorBody
+        ),
+    }
+    content = {
+        JSON: {"schema": schema_of(transaction_pb2.SignedTransaction)},
+        BYTES: {"schema": {"type": "string", "format": "binary"}},
+    }
+    body = {
+        "description": "The output of `twinledger tx sign`, or a serialized SignedTransaction.",
+        "required": True,
+        "content": content,
+    }
+    return described | {"openapi_extra": {"requestBody": body}}
+
+
+@router.post("/transactions", **_description())
+async def post_transaction(
+    asker: Asker,
+    wait: Annotated[
+        Wait,
+        Query(
+            description="Wait until the node has accepted it (`none`), it is in a block"
+            " (`committed`), or members have signed that block and reads show it (`certified`)."
+        ),
+    ] = Wait.COMMITTED,
+) -> Response:
+    """Sends a transaction that you have signed.
+
+    Sending the same bytes again is always safe: they take effect once, and get the same receipt.
+    Do so after any status from 500 on, rather than signing anew.
+    """
+    mirror = asker.mirror
+    reader, rate = await asker.ask(lambda view: (view.reader, node_calls_per_second(view)))
+    with await mirror.submissions.take(asker.identity, rate):
+        media_type, content = await _body(asker.request)
+        transaction, author = await asyncio.to_thread(_parse, media_type, content)
+        try:
+            status = await _send(mirror.follower.ledger, transaction, wait)
+        except Rejected as error:
+            return await json_answer(_rejection(error, reader, author), HTTPStatus.CONFLICT)
+        except LedgerError as error:
+            if status_of(error) is not HTTPStatus.UNAUTHORIZED:
+                raise
+            # It is about the transaction's author. With 401 a browser would ask for a password.
+            return await json_answer(body_of(error), HTTPStatus.FORBIDDEN)
+    if status.receipt is None:
+        return await json_answer(status, HTTPStatus.ACCEPTED)
+    if wait is Wait.CERTIFIED:
+        with suppress(TimeoutError):  # it took effect all the same, and the answer must say so
+            await asyncio.wait_for(
+                mirror.follower.wait_beyond(status.receipt.height - 1), _FOLLOWING_S
+            )
+    return await json_answer(status)
+
+
+async def _body(request: Request) -> tuple[str, bytes]:
+    media_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+    if media_type not in _BODY_BYTES_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"its Content-Type must be {JSON} or {BYTES}")
+    content, most = bytearray(), _BODY_BYTES_MAX[media_type]
+    async for part in request.stream():
+        content += part
+        if len(content) > most:
+            raise LedgerError(Code.TOO_LARGE, f"a body of this type has at most {most} bytes")
+    return media_type, bytes(content)
+
+
+def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str]:
+    """Returns a transaction and its first author. The node is not bothered with a forged one."""
+    if media_type == JSON:
+        content = json_form.parse(raw.decode(errors="replace"))
+        message = json_form.message_from_json(transaction_pb2.SignedTransaction, content)
+        raw = assemble(message.body, message.signatures)
+    check_size(len(raw))
+    signed = signed_transactions.split(raw)
+    body = read_message(transaction_pb2.TransactionBody, signed.body, newer=True)
+    if len(signed.signatures) > RANGES["max_authors"][1]:
+        raise LedgerError(Code.WRONG_SIGNATURE_COUNT, "no transaction may have so many")
+    author, *_ = signed_transactions.check(signed)
+    # Without earlier deliveries: a refusal is the answer to this request, whatever others sent.
+    return SignedTransaction(
+        transaction_id(signed.body), raw, body.expires_at_us, Deliveries()
+    ), author
+
+
+async def _send(ledger: Ledger, transaction: SignedTransaction, wait: Wait) -> TransactionStatus:
+    if wait is Wait.NONE:
+        return await ledger.post(transaction, timeout_seconds=WAITING_S)
+    certified = wait is Wait.CERTIFIED
+    receipt = await ledger.send(transaction, certified=certified, timeout_seconds=WAITING_S)
+    stage = Stage.CERTIFIED if certified else Stage.COMMITTED
+    return TransactionStatus(transaction.id, stage, receipt)
+
+
+def _rejection(error: Rejected, reader: IdentityRecord, author: str) -> Rejection:
+    """Returns the error as the node would report it to the reader; the mirror is told more."""
+    receipt = error.receipt
+    refusal = Refusal(receipt.index, error.code, receipt.failed_operation, author)
+    if not sees_detail(reader, refusal):
+        receipt = replace(receipt, detail=None)
+    return Rejection(**body_of(rejected(receipt)), receipt=receipt)

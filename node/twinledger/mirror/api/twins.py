@@ -1,0 +1,164 @@
+"""Routes for twins: lists with filters, one twin, one value, and its history."""
+
+from collections.abc import Sequence
+from functools import partial
+from operator import attrgetter
+from typing import Annotated, Final
+
+from fastapi import APIRouter, Path, Query, Response
+
+from twinledger.client.proofs import Proof
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.api.answering import ProofWish, describe, json_answer, json_text
+from twinledger.mirror.api.asking import (
+    FILTERS,
+    Asker,
+    At,
+    FilteringAsker,
+    Time,
+    TwinId,
+    ValuePath,
+    time_of,
+)
+from twinledger.mirror.api.exporting import ListWish
+from twinledger.mirror.api.tables import Column, Kind, fields, time_columns
+from twinledger.mirror.reading import filters, history, menus, proving, twins
+from twinledger.mirror.reading.answers import (
+    HistoryEntry,
+    ListedTwin,
+    ModelInUse,
+    Page,
+    Quantity,
+    TwinDetail,
+    Value,
+)
+
+router: Final = APIRouter(tags=["Twins"])
+
+_OWN_COLUMNS: Final = fields(
+    id=Kind.TEXT, model=Kind.TEXT, owner=Kind.TEXT, version=Kind.INTEGER, retired=Kind.BOOLEAN
+)
+_HISTORY_COLUMNS: Final = (
+    Column("version", Kind.INTEGER, attrgetter("update.version")),
+    Column("height", Kind.INTEGER, attrgetter("update.origin.height")),
+    *time_columns("block_time", attrgetter("update.origin.block_time_us")),
+    *time_columns("observed_at", attrgetter("update.origin.observed_at_us")),
+    Column("authors", Kind.TEXT, lambda entry: " ".join(entry.update.origin.authors)),
+    Column("transaction_id", Kind.TEXT, lambda entry: entry.update.origin.transaction_id.hex()),
+    Column("sentence", Kind.TEXT, attrgetter("sentence")),
+    Column("operation", Kind.TEXT, lambda entry: json_text(entry.update.operation)),
+    Column("withheld", Kind.BOOLEAN, attrgetter("update.withheld")),
+)
+
+
+@router.get("/twins", **describe(Page[ListedTwin], files=True), openapi_extra=FILTERS)
+async def list_twins(
+    asker: FilteringAsker,
+    wish: ListWish,
+    sort: Annotated[
+        str, Query(description="`id` or a path; `-` before it reverses.", examples=["-pressure"])
+    ] = "id",
+    columns: Annotated[
+        str | None,
+        Query(
+            description="The paths whose values to include, separated by commas. By default those"
+            " that are filtered or sorted by.",
+            examples=["pressure,flow"],
+        ),
+    ] = None,
+    at: At = None,
+) -> Response:
+    """Returns the twins that match a filter."""
+    named = [condition.path for condition in asker.where.conditions]
+    named += [] if sort.removeprefix("-") == "id" else [sort.removeprefix("-")]
+    paths = list(dict.fromkeys(named if columns is None else filter(None, columns.split(","))))
+    table = (*_OWN_COLUMNS, *_value_columns(paths))
+    return await wish.answer(
+        asker, "twins", table, twins.page, asker.where, at=at, sort=sort, columns=paths
+    )
+
+
+def _value_columns(paths: Sequence[str]) -> list[Column]:
+    def cell(path: str, twin: ListedTwin) -> object:
+        return twin.values[path].value if path in twin.values else None
+
+    taken = {column.name for column in _OWN_COLUMNS}
+    return [
+        Column(f"{path}:value" if path in taken else path, Kind.VALUE, partial(cell, path))
+        for path in paths
+    ]
+
+
+@router.get("/twins/{twin}", **describe(TwinDetail, proof=True))
+async def get_twin(
+    asker: Asker, wish: ProofWish, twin: TwinId, at: At = None, time: Time = None
+) -> Response:
+    """Returns all that you may read of a twin.
+
+    A proof covers its own fields, values and outgoing relationships, at a height that the node
+    still keeps. It does not cover incoming relationships, units and rules.
+    """
+    if wish.wanted and time is not None:
+        detail = "no block holds a whole twin by its devices' clocks; use at, or prove one value"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    whole = await asker.ask(twins.get, twin, at=at, time_us=time_of("time", time))
+    prove = partial(proving.prove_twin, asker.mirror, asker.identity, twin, whole.height)
+    return await wish.answer(whole, twin, prove)
+
+
+@router.get("/twins/{twin}/values/{path:path}", **describe(Value, proof=True))
+async def get_value(
+    asker: Asker, wish: ProofWish, twin: TwinId, path: ValuePath, at: At = None, time: Time = None
+) -> Response:
+    """Returns one property, or the last sample of a series.
+
+    The proof of a current value discloses nothing else. That of an earlier one is the transaction
+    that wrote it.
+    """
+    keys = filters.keys_of(path)
+    whole = await asker.ask(twins.get, twin, at=at, time_us=time_of("time", time))
+    by_key = {each.key: each for each in (*whole.properties, *(s.last for s in whole.series))}
+    value = next((by_key[key] for key in keys if key in by_key), None)
+    if value is None:
+        raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{path} of {twin}")
+
+    async def prove() -> Proof:
+        if value.version is None:  # only the state can prove it, and that may have moved on
+            return await proving.prove_twin(asker.mirror, asker.identity, twin, whole.height)
+        return await proving.prove_value(
+            asker.mirror, asker.identity, twin, value.key, value.version, time_us=value.time_us
+        )
+
+    return await wish.answer(value, f"{twin}-{path}", prove)
+
+
+@router.get("/twins/{twin}/history", **describe(Page[HistoryEntry], files=True))
+async def list_updates(asker: Asker, wish: ListWish, twin: TwinId, at: At = None) -> Response:
+    """Returns a twin's updates, the newest first."""
+    stem = f"{twin}-history"
+    return await wish.answer(asker, stem, _HISTORY_COLUMNS, history.of_twin, twin, at=at)
+
+
+@router.get("/twins/{twin}/history/{version}", **describe(HistoryEntry, proof=True))
+async def get_update(
+    asker: Asker,
+    wish: ProofWish,
+    twin: TwinId,
+    version: Annotated[int, Path(description="The twin's version after it.", examples=[1])],
+) -> Response:
+    """Returns one update of a twin. Its proof is that of its whole transaction."""
+    entry = await asker.ask(history.of_version, twin, version)
+    prove = partial(proving.prove_update, asker.mirror, asker.identity, twin, version)
+    return await wish.answer(entry, f"{twin}-version-{version}", prove)
+
+
+@router.get("/quantities", **describe(list[Quantity]), openapi_extra=FILTERS)
+async def list_quantities(asker: FilteringAsker) -> Response:
+    """Returns the properties and series that the twins of a filter have, with their units."""
+    return await json_answer(await asker.ask(menus.quantities, asker.where))
+
+
+@router.get("/models-in-use", **describe(list[ModelInUse]))
+async def list_models_in_use(asker: Asker) -> Response:
+    """Returns the models and free labels that twins have, the most used first."""
+    return await json_answer(await asker.ask(menus.models_in_use))
