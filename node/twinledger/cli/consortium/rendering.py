@@ -83,7 +83,7 @@ def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
         "plan": planned.hash,
         "ground": planned.ground,
         "change": change_json(planned.change),
-        "approvals_needed": _approvals(planned),
+        "approvals_needed": planned.approvals_needed,
         "before": _side_json(planned.before, answering),
         "after": _side_json(planned.after, answering),
         "warnings": _warnings(planned, answering),
@@ -93,10 +93,6 @@ def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
 def _warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
     warnings = [*plan_warnings(planned.change), *namespace_warnings(planned)]
     return [*warnings, *quorum_warnings(planned, answering)]
-
-
-def _approvals(planned: Plan) -> int:
-    return planned.percent * len(planned.before.members) // 100 + 1
 
 
 def _side_json(consortium: Consortium, answering: Collection[NodeId]) -> dict[str, Any]:
@@ -122,7 +118,7 @@ def print_plan(planned: Plan, answering: Collection[NodeId]) -> None:
         [
             *((name, _value_text(value)) for name, value in change_json(planned.change).items()),
             ("plan", planned.hash.hex()),
-            ("approvals needed", f"{_approvals(planned)} of {len(planned.before.members)} members"),
+            ("approvals needed", f"{planned.approvals_needed} of {len(before['members'])} members"),
         ]
     )
     for warning in _warnings(planned, answering):

@@ -126,6 +126,11 @@ class Plan:
         """More than this share of the members must approve."""
         return percent_of(self.before.rules, self.change)
 
+    @property
+    def approvals_needed(self) -> int:
+        """The number of members that must approve."""
+        return self.percent * len(self.before.members) // 100 + 1
+
 
 def plan(before: Consortium, protocol: Protocol, change: Change, height: int) -> Plan:
     """Validates a change and returns its plan.

@@ -47,9 +47,10 @@ class Tag(Element):
             self.update()
 
 
-def address(path: str, parameters: Mapping[str, object] | None = None) -> str:
+def address(path: str, parameters: Mapping[str, object] | Sequence[tuple[str, str]] = ()) -> str:
     """Returns an address on this server, without the parameters that are None or empty."""
-    given = {name: each for name, each in (parameters or {}).items() if each not in (None, "")}
+    pairs = parameters.items() if isinstance(parameters, Mapping) else parameters
+    given = [(name, each) for name, each in pairs if each not in (None, "")]
     return quote(path, safe="/:") + (f"?{urlencode(given, safe=':/')}" if given else "")
 
 

@@ -10,6 +10,7 @@ from starlette.types import Scope
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import frame
 from twinledger.mirror.explorer.frame import Page
+from twinledger.mirror.explorer.pages import chain, compare, members, overview, search, twin, twins
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.web.errors import error_response
 
@@ -28,7 +29,18 @@ async def _no_such_page(_visit: Visit) -> None:
     raise LedgerError(Code.URL_NOT_FOUND)
 
 
-PAGES: Final = (Page("/{_rest:path}", "", _no_such_page),)
+PAGES: Final = (Page("/", "Overview", overview.show),
+    Page("/search", "", search.show),
+    Page("/twins", "Twins", twins.show),
+    Page("/twins/{twin}", "Twins", twin.show),
+    Page("/compare", "Compare", compare.show),
+    Page("/blocks", "Blocks", chain.show_blocks),
+    Page("/blocks/{height}", "Blocks", chain.show_block),
+    Page("/transactions/{transaction}", "Blocks", chain.show_transaction),
+    Page("/members", "Members", members.show_members),
+    Page("/proposals", "Proposals", members.show_proposals),
+    Page("/proposals/{proposal}", "Proposals", members.show_proposal),
+    Page("/{_rest:path}", "", _no_such_page),)
 
 
 class _ForBrowsers(Mount):

@@ -9,28 +9,15 @@ from nicegui import ui
 from twinledger.client.proofs import Proof
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import elements, words
+from twinledger.mirror.explorer.claims import Checked, Claim
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 
 _SENTENCES_MAX: Final = 6
+_SENTENCE_MAX: Final = 1_000
 _NAME_MAX: Final = 100
-
-
-class Claim(NamedTuple):
-    """Something on a page that can be proven.
-
-    Attributes:
-        subject: The page's words for it, such as `tank-1 level 6.68 m`.
-        file_stem: The beginning of the name of its file.
-        prove: Returns a checked proof that agrees with the page, or raises LedgerError.
-        remark: How the page's figure follows from the proven ones, if it is not one of them.
-    """
-
-    subject: str
-    file_stem: str
-    prove: Callable[[], Awaitable[Proof]]
-    remark: str = ""
 
 
 def button(visit: Visit, claim: Claim, label: str = "Verify", classes: str = "button") -> Tag:
@@ -57,7 +44,7 @@ async def explain(visit: Visit, claim: Claim, box: Tag, *, brief: bool = False) 
     with box.clear():
         elements.loading("the proof, and checking it")
     try:
-        proof = await claim.prove()
+        checked = await claim.check()
     except LedgerError as error:
         if not box.is_deleted:
             with box.clear():
@@ -65,37 +52,37 @@ async def explain(visit: Visit, claim: Claim, box: Tag, *, brief: bool = False) 
         return
     if not box.is_deleted:
         with box.clear():
-            _proven(visit, claim, proof, brief=brief)
+            _proven(visit, claim, checked, brief=brief)
 
 
 def _failure(claim: Claim, error: LedgerError) -> None:
     # Whatever is wrong with a proof has a code PROOF_...; other errors only kept it from coming.
     if error.code.startswith("PROOF_") or error.code is Code.ANSWER_UNPROVEN:
         Tag("h2", "failed", "NOT PROVEN")
-        elements.line(claim.subject, "name")
+        elements.line(claim.subject, "value")
         advice = "Do not rely on this value. Tell whoever runs this mirror."
         elements.alarm(error.message, f"{advice} ({error.code})", "failed")
     else:
         Tag("h2", text="Not checked")
-        elements.line(claim.subject, "name")
+        elements.line(claim.subject, "value")
         elements.line("No proof could be fetched, so this is neither proven nor refuted.")
         elements.problem(error)
 
 
-def _proven(visit: Visit, claim: Claim, proof: Proof, *, brief: bool) -> None:
-    proven = proof.proven
+def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> None:
+    proven = checked.proof.proven
     with elements.line(classes="apart"):
         Tag("h2", "proven", "Proven")
         with elements.note("checked "):
             visit.age(words.now_us())
-    elements.line(claim.subject, "name")
+    elements.line(claim.subject, "value")
     main, signed, *others = proven.summary
-    Tag("p", text=signed if brief else f"{main} {signed}")
+    Tag("p", text=signed if brief else f"{shortened(main, _SENTENCE_MAX)} {signed}")
     if not brief:
         for sentence in others[:_SENTENCES_MAX]:
-            Tag("p", text=sentence)
-    if claim.remark:
-        Tag("p", text=claim.remark)
+            Tag("p", text=shortened(sentence, _SENTENCE_MAX))
+    if checked.remark:
+        Tag("p", text=checked.remark)
     first, *limits = proven.not_proven
     elements.note(f"Not proven: {first[0].lower()}{first[1:]}")
     with Tag("details"):
@@ -106,10 +93,10 @@ def _proven(visit: Visit, claim: Claim, proof: Proof, *, brief: bool) -> None:
         for member, signature in proven.signatures:
             elements.note(f"{member}: {signature}")
         elements.note(proven.quorum_sentence)
-    _ways_on(claim, proof, whole=len(others) <= _SENTENCES_MAX)
+    _next_steps(claim, checked.proof, whole=brief or len(others) <= _SENTENCES_MAX)
 
 
-def _ways_on(claim: Claim, proof: Proof, *, whole: bool) -> None:
+def _next_steps(claim: Claim, proof: Proof, *, whole: bool) -> None:
     """Adds the two buttons: keep the file, or check it yourself."""
     file_name = re.sub(r"[^A-Za-z0-9._-]+", "-", claim.file_stem)[:_NAME_MAX] + ".proof"
     command = Step.VERIFY.command(proof_file=file_name, chain_id=proof.proven.chain_id.hex())

@@ -1,5 +1,6 @@
 """One open page: its questions to the mirror, its address, and its parts that reload."""
 
+import json
 import time
 from collections.abc import Awaitable, Callable
 from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
@@ -83,6 +84,10 @@ class Visit:
         with self._client:
             ui.navigate.history.replace(self.address())
 
+    def go_to(self, address: str) -> None:
+        """Sends the browser to another page, and leaves this one out of its history."""
+        self._client.run_javascript(f"location.replace({json.dumps(address)})")
+
     def age(self, time_us: int) -> Tag:
         """Adds `3 minutes ago`, which stays true while the page is open."""
         element = Tag("span", title=words.moment(time_us, seconds=True))
@@ -165,6 +170,10 @@ class Region(Generic[Answer]):
             answer = await self._load()
         except LedgerError as error:
             answer = error
+        self.draw(answer)
+
+    def draw(self, answer: Answer | LedgerError) -> None:
+        """Draws an answer that is at hand, unless it is the one drawn last."""
         if answer != self._drawn and not self._box.is_deleted:
             self._drawn = answer
             with self._box.clear():

@@ -4,6 +4,7 @@ These words are rounded, for a glance. The exact ones, for proofs, are in `proof
 """
 
 import math
+import re
 import time
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -40,9 +41,19 @@ def number(figure: float) -> str:
     return text.rstrip("0").rstrip(".") if "." in text else text
 
 
+def is_number(content: CanonicalValue) -> bool:
+    """Returns whether a value can be drawn in a chart."""
+    return type(content) in (int, float)
+
+
+def noun(figure: int, one: str, many: str = "") -> str:
+    """Returns a noun in the singular or plural."""
+    return one if figure == 1 else many or f"{one}s"
+
+
 def count(figure: int, one: str, many: str = "") -> str:
     """Returns `1 twin` or `1,200 twins`."""
-    return f"{figure:,} {one if figure == 1 else many or one + 's'}"
+    return f"{figure:,} {noun(figure, one, many)}"
 
 
 def value(content: CanonicalValue, unit: str = "") -> str:
@@ -58,6 +69,19 @@ def value(content: CanonicalValue, unit: str = "") -> str:
             return moment(content.us)
         case _:
             return phrases.value(content)
+
+
+def key(text: str) -> str:
+    """Returns `level` for `telemetry/level` or `reported/level`, and `desired level`."""
+    section, _, path = text.partition("/")
+    if section in ("reported", "telemetry") and path:
+        return path
+    return f"desired {path}" if section == "desired" and path else text
+
+
+def relationship(name: str) -> str:
+    """Returns `is part of` for `isPartOf` or `is_part_of`."""
+    return re.sub(r"(?<=[a-z])(?=[A-Z])|_", " ", name).lower()
 
 
 def model(model_id: str) -> str:
@@ -110,6 +134,13 @@ def moment(time_us: int, *, seconds: bool = False) -> str:
     """Returns `2 Jun 21:00 UTC`."""
     time_of_day = clock(time_us, seconds=seconds)
     return f"{day(time_us)} {time_of_day} UTC" if time_of_day else "a time beyond the calendar"
+
+
+def period(from_us: int, to_us: int) -> str:
+    """Returns `2 Jun (UTC)` or `2 Jun to 8 Jun (UTC)` for whole days, and else both moments."""
+    if from_us % DAY_US or to_us % DAY_US:
+        return f"{moment(from_us)} to {moment(to_us)}"
+    return f"{' to '.join(dict.fromkeys((day(from_us), day(to_us - 1))))} (UTC)"
 
 
 def time_parameter(time_us: int) -> str:

@@ -218,7 +218,7 @@ def _delete_rule(message: operation_pb2.DeleteAccessRule) -> Actions:
 
 def _put_sign_off(message: operation_pb2.PutSignOff) -> Actions:
     sign_off = message.sign_off
-    parties = f"{sign_off.required} of these parties ({'; '.join(map(_subject, sign_off.parties))})"
+    parties = f"{sign_off.required} of these parties ({'; '.join(map(subject_phrase, sign_off.parties))})"
     use = f"{_permissions(sign_off)} {_part(message.twin_id, sign_off.path)}"
     return [(Verb.REQUIRE, f"the signatures of {parties} to {use}{_expiry(sign_off)}")]
 
@@ -231,10 +231,11 @@ def _effect(rule: Any) -> str:
     verb = {"grant": "grants", "revoke": "denies"}.get(json_form.to_json(rule).get("effect"))
     if verb is None:
         raise LedgerError(Code.UNKNOWN_FIELD)
-    return f"{verb} {_subject(rule.subject)}"
+    return f"{verb} {subject_phrase(rule.subject)}"
 
 
-def _subject(subject: str) -> str:
+def subject_phrase(subject: str) -> str:
+    """Returns whom a rule is about, such as `every device of utility`."""
     match [name(part) for part in subject.split(":")]:
         case ["everyone", role]:
             return f"every {role}"

@@ -1,0 +1,169 @@
+"""Blocks and transactions."""
+
+from typing import Final
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import Outcome
+from twinledger.ledger.untrusted import excerpt, shortened
+from twinledger.mirror.explorer import claims, elements, frame, verifying, words
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.pages import sentences
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.reading import chain
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.chain import BlockSummary, Transaction
+from twinledger.proofs.wording import phrases
+
+_PAGE: Final = 25
+_BRIEF_MAX: Final = 160
+_SENTENCE_MAX: Final = 2_000
+_NO_EFFECT: Final = {Outcome.REJECTED: "rejected", Outcome.NOT_CONSUMED: "did not count"}
+
+
+async def show_blocks(visit: Visit) -> None:
+    """Fills the list of blocks, whose first page stays up to date."""
+    after = visit.parameter("after") or None
+    subtitle = "The ledger's pages, the newest first. Each holds transactions, and is signed."
+    with frame.heading("Blocks", subtitle).actions:
+        frame.search_box()
+    region = Region(
+        "blocks",
+        lambda: visit.ask(chain.blocks, limit=_PAGE, after=after),
+        lambda page: _blocks(visit, page),
+    )
+    await region.reload()
+    if after is None:
+        visit.follow(region.keep_up)
+
+
+def _blocks(visit: Visit, page: Page[BlockSummary]) -> None:
+    headings = ("Block", "Time", "Age", "Signed by", "Transactions")
+    with elements.card(), elements.table(headings, numeric=[4]) as cell:
+        for block in page.items:
+            with cell():
+                elements.link(f"Block {block.height:,}", f"/blocks/{block.height}", "name")
+            cell().write(words.moment(block.time_us, seconds=True))
+            with cell().classes("quiet"):
+                visit.age(block.time_us)
+            cell().classes("quiet").write(", ".join(block.certified_by))
+            cell().write("" if block.transactions is None else f"{block.transactions:,}")
+    sentences.more(visit, page.next, "Older", "Newest")
+
+
+async def show_block(visit: Visit) -> None:
+    """Fills the page of one block."""
+    height, after = visit.number("height") or 0, visit.parameter("after") or None
+    block = await visit.ask(chain.block, height)
+    made = f"Made on {words.moment(block.time_us, seconds=True)}."
+    heading = frame.heading(f"Block {height:,}", made, above=frame.section("Blocks"))
+    with heading.badges:
+        elements.badge("certified", "proven")
+    with heading.actions:
+        if height:
+            elements.link("Previous", f"/blocks/{height - 1}", "button", rel="prev")
+        if height < (visit.mirror.follower.progress.height or 0):
+            elements.link("Next", f"/blocks/{height + 1}", "button")
+        verifying.button(visit, claims.of_block(visit, height))
+    with frame.columns() as (wide, narrow):
+        with narrow:
+            _seal(block)
+        try:
+            page = await visit.ask(chain.transactions, height, limit=_PAGE, after=after)
+        except LedgerError as error:
+            if error.code not in (Code.ACCESS_DENIED, Code.PRUNED):
+                raise
+            with wide, elements.card():
+                elements.empty("Its transactions are not shown.", error.message)
+            return
+        with wide:
+            _transactions(visit, block, page)
+
+
+def _seal(block: BlockSummary) -> None:
+    header = block.header
+    with elements.card("Certificate"):
+        elements.line(f"Signed by {phrases.listing(block.certified_by)}.")
+        with Tag("details"):
+            Tag("summary", text="Hashes")
+            hashes = {
+                "this block": block.hash,
+                "its parent": header.parent_hash,
+                "transactions": header.transactions_root,
+                "receipts": header.receipts_root,
+                "state": header.state_root,
+            }
+            elements.facts({label: each.hex() for label, each in hashes.items()}, "hash")
+
+
+def _transactions(visit: Visit, block: BlockSummary, page: Page[Transaction]) -> None:
+    with elements.card(words.count(block.transactions or 0, "transaction")):
+        if not page.items:
+            reason = "The nodes make such a block when they choose a leader or change their set."
+            elements.empty("This block is empty.", reason if block.height else "It is the first.")
+        for each in page.items:
+            with elements.line(classes="entry"):
+                with elements.line(classes="grows"):
+                    _listed(each)
+                if each.outcome in _NO_EFFECT:
+                    elements.badge(_NO_EFFECT[each.outcome], "attention")
+                if each.outcome is not Outcome.NOT_CONSUMED:
+                    elements.link("Open", f"/transactions/{each.transaction_id.hex()}", "button")
+    sentences.more(visit, page.next, "More", "First page")
+
+
+def _listed(transaction: Transaction) -> None:
+    if transaction.outcome is Outcome.NOT_CONSUMED:  # its signatures may be forged
+        elements.text("An entry whose author and content are not proven", "quiet")
+        return
+    elements.line(words.authors(transaction.authors), "name")
+    first, *others = transaction.sentences or ("",)
+    rest = f", and {words.count(len(others), 'more change')}" if others else ""
+    elements.note(f"{_asked(transaction)}{shortened(first, _BRIEF_MAX)}{rest}")
+
+
+def _asked(transaction: Transaction) -> str:
+    return "" if transaction.outcome is Outcome.COMMITTED else "asked to "
+
+
+async def show_transaction(visit: Visit) -> None:
+    """Fills the page of one transaction."""
+    text = visit.request.path_params["transaction"]
+    try:
+        transaction_id = bytes.fromhex(text)
+    except ValueError:
+        raise LedgerError(Code.TRANSACTION_NOT_FOUND, excerpt(text)) from None
+    transaction = await visit.ask(chain.transaction, transaction_id)
+    recorded = f"Recorded on {words.moment(transaction.block_time_us, seconds=True)}."
+    title = f"Transaction by {words.authors(transaction.authors)}"
+    heading = frame.heading(title, recorded, above=frame.section("Blocks"))
+    with heading.actions:
+        verifying.button(visit, claims.of_transaction(visit, transaction_id))
+    if transaction.outcome is Outcome.COMMITTED:
+        with heading.badges:
+            elements.badge("certified", "proven")
+    else:
+        reason = f"The node gives the reason {transaction.code}, which no proof covers."
+        elements.alarm("The ledger rejected it. It changed nothing.", reason)
+    with frame.columns() as (wide, narrow):
+        with wide:
+            _operations(visit, transaction)
+        with narrow, elements.card("In the ledger"):
+            with elements.fact(f"entry {transaction.index + 1:,} of"):
+                elements.block_link(transaction.height)
+            elements.facts({"signed by": ", ".join(transaction.authors)})
+            elements.facts({"id": transaction.transaction_id.hex()}, "hash")
+
+
+def _operations(visit: Visit, transaction: Transaction) -> None:
+    first, total = visit.number("from") or 0, len(transaction.sentences)
+    with elements.card(words.count(total, "change")):
+        for index in range(first, min(total, first + _PAGE)):
+            with elements.line(classes="entry"):
+                sentence = _asked(transaction) + transaction.sentences[index]
+                sentence = shortened(sentence[0].upper() + sentence[1:], _SENTENCE_MAX)
+                elements.line(f"{sentence}.", "grows")
+                for event in transaction.events[index : index + 1]:
+                    if event.version:
+                        elements.twin_link(event.subject).classes("fixed-size")
+    following = str(first + _PAGE) if first + _PAGE < total else None
+    sentences.more(visit, following, "More", "First page", "from")

@@ -1,0 +1,231 @@
+"""The members with their nodes and identities, and the proposals on which they vote."""
+
+from dataclasses import asdict
+from typing import Final
+
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance.changes import (
+    AdmitMember,
+    Change,
+    ChangeProtocol,
+    ChangeRules,
+    GrantNamespaces,
+    RemoveMember,
+)
+from twinledger.consortium.governance.plan import Plan, Quorums
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import Consortium, Member
+from twinledger.consortium.nodes import Node
+from twinledger.mirror.explorer import elements, frame, words
+from twinledger.mirror.explorer.elements import Tag, Tone
+from twinledger.mirror.explorer.pages import sentences
+from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.reading import chain, consortium
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.chain import BlockSummary
+from twinledger.mirror.reading.consortium import ProposalDetail
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording import phrases
+
+_PAGE: Final = 25
+_RENEW_US: Final = 30 * words.DAY_US
+
+
+def entry(visit: Visit, member: Member, newest: BlockSummary) -> None:
+    """Adds a member with its nodes, and whether it signed the newest block."""
+    with elements.line(classes="entry"):
+        with elements.line(classes="grows"):
+            elements.link(member.name, elements.address("/members", {"member": member.name}), "name")
+            nodes = [f"{node.node_id}{_standing(visit, node)}" for node in member.nodes]
+            elements.note("; ".join(nodes) or "has no node")
+        _signature(visit, member, newest)
+
+
+def _expiry_us(node: Node) -> int:
+    return max((each.valid_until_us for each in node.certificates), default=0)
+
+
+def _is_away(visit: Visit, node: Node) -> bool:
+    status = visit.mirror.follower.progress.node
+    return status is not None and any(
+        each.node_id == node.node_id and not each.connected for each in status.peers
+    )
+
+
+def _standing(visit: Visit, node: Node) -> str:
+    status, now_us = visit.mirror.follower.progress.node, words.now_us()
+    remarks = {
+        ", leads": status is not None and status.leader_id == node.node_id,
+        ", does not answer": _is_away(visit, node),
+        ", is still joining": not node.voter,
+        ", its key is disqualified": node.disqualified,
+    }
+    standing = "".join(remark for remark, applies in remarks.items() if applies)
+    if node.certificates and _expiry_us(node) < now_us + _RENEW_US:
+        verb = "ends" if _expiry_us(node) > now_us else "ended"
+        standing += f", certificate {verb} {words.age(_expiry_us(node), now_us)}"
+    return standing
+
+
+def _signature(visit: Visit, member: Member, newest: BlockSummary) -> None:
+    if any(n.certificates and _expiry_us(n) < words.now_us() + _RENEW_US for n in member.nodes):
+        elements.badge("renew", "attention")
+    if member.name in newest.certified_by:
+        elements.badge("signed", "proven")
+    elif any(_is_away(visit, node) for node in member.nodes):
+        elements.badge("away", "attention")
+    else:  # a certificate is complete with a quorum, so this is no fault
+        elements.badge("not needed").set(title="Enough others had signed first")
+
+
+def _members(
+    view: View, name: str | None, after: str | None
+) -> tuple[Consortium, BlockSummary, Page[IdentityRecord]]:
+    identities = consortium.identities(view, member=name, limit=_PAGE, after=after)
+    return consortium.current(view), chain.block(view, view.height), identities
+
+
+async def show_members(visit: Visit) -> None:
+    """Fills the page of all members."""
+    chosen = visit.parameter("member") or None
+    agreed, newest, identities = await visit.ask(_members, chosen, visit.parameter("after") or None)
+    needed = Quorums.of(agreed).certifying
+    subtitle = f"A block is certified once {needed} of the {len(agreed.members)} have signed it."
+    with frame.heading("Members", subtitle).actions:
+        elements.link("Proposals", "/proposals", "button")
+    with elements.line(classes="cards"):
+        for member in agreed.members:
+            _member(visit, member, newest)
+    with elements.card(f"Identities of {chosen or 'all members'}", "people, programs and devices"):
+        for identity in identities.items:
+            with elements.line(classes="entry"):
+                elements.line(words.authors([identity.identity]), "grows")
+                if identity.revoked or not identity.valid_at(words.now_us()):
+                    elements.badge("revoked" if identity.revoked else "not valid now", "attention")
+                elements.text(identity.role.name.lower(), "quiet")
+        if not identities.items:
+            elements.empty("There are none.")
+    sentences.more(visit, identities.next, "More identities", "First page")
+
+
+def _member(visit: Visit, member: Member, newest: BlockSummary) -> None:
+    with elements.card():
+        with elements.line(classes="card-head"):
+            with elements.line(classes="beside"):
+                Tag("h2", "title", member.name)
+                _signature(visit, member, newest)
+            with elements.note().classes("beside"):
+                elements.link("Twins", elements.address("/twins", {"owner": member.name}))
+                elements.link("Identities", visit.address(member=member.name, after=None))
+        for node in member.nodes:
+            rows = {"node": f"{node.node_id}{_standing(visit, node)}", "address": node.client_address}
+            if node.certificates:
+                rows["certificate until"] = words.day(_expiry_us(node))
+            elements.facts(rows)
+        elements.facts({"admins": phrases.listing(admin.name for admin in member.admins)})
+
+
+def _title(change: Change) -> str:
+    match change:
+        case AdmitMember(join_file):
+            return f"Admit {JoinFile.parse(join_file).member.name}"
+        case RemoveMember(member):
+            return f"Remove {member}"
+        case ChangeRules(rules, limits):
+            settings = {**dict(rules), **dict(limits)}.items()
+            return f"Set {phrases.listing(f'{name} to {each:,}' for name, each in settings)}"
+        case ChangeProtocol(version, height):
+            return f"Apply protocol version {version} from block {height:,} on"
+        case GrantNamespaces(namespaces, member):
+            right = f"the right to register models under {phrases.listing(namespaces)}"
+            return f"Give {member} {right}" if member else f"Take back {right}"
+
+
+def _status(detail: ProposalDetail) -> None:
+    tone: Tone = "attention" if detail.status == "open" else ""
+    elements.badge(detail.status, tone)
+
+
+async def show_proposals(visit: Visit) -> None:
+    """Fills the list of proposals."""
+    after = visit.parameter("after") or None
+    page = await visit.ask(consortium.proposals, limit=_PAGE, after=after)
+    frame.heading("Proposals", "The members vote on who belongs to the ledger, and on its rules.")
+    with elements.card():
+        if not page.items:
+            advice = "An admin of any member can propose to admit a company or to change a rule."
+            elements.empty("Nobody has proposed anything yet.", advice)
+        for detail in page.items:
+            proposal = detail.proposal
+            with elements.line(classes="entry"):
+                elements.note(f"No. {proposal.number}").classes("when")
+                with elements.line(classes="grows"):
+                    elements.link(_title(proposal.change), f"/proposals/{proposal.number}", "name")
+                    against = len(proposal.votes) - proposal.approvals
+                    votes = f"{proposal.approvals} for, {against} against"
+                    elements.note(f"by {words.authors([proposal.proposer])}; {votes}")
+                _status(detail)
+    sentences.more(visit, page.next, "Older", "Newest")
+
+
+def _proposal(view: View, number: int) -> tuple[ProposalDetail, Consortium]:
+    return consortium.proposal(view, number), consortium.current(view)
+
+
+async def show_proposal(visit: Visit) -> None:
+    """Fills the page of one proposal: its plan and its votes."""
+    detail, agreed = await visit.ask(_proposal, visit.number("proposal") or 0)
+    proposal = detail.proposal
+    subtitle = f"Proposal {proposal.number}, made by {words.authors([proposal.proposer])}."
+    heading = frame.heading(_title(proposal.change), subtitle, above=frame.section("Proposals"))
+    with heading.badges:
+        _status(detail)
+    if detail.obstacle:
+        elements.alarm("As things stand it cannot pass.", detail.obstacle)
+    with frame.columns() as (wide, narrow):
+        with wide, elements.card("Plan", "what changes if it passes" if detail.plan else ""):
+            if detail.plan:
+                _plan(detail.plan)
+            for label, height in (("made", proposal.height), ("decided", proposal.decided_height)):
+                if height:
+                    with elements.fact(f"{label} in"):
+                        elements.block_link(height)
+            if not proposal.decided_height:
+                elements.facts({"open until": words.moment(proposal.expires_at_us)})
+            elements.facts({"hash that a vote names": proposal.plan.hex()}, "hash")
+        with narrow:
+            _votes(detail, agreed)
+
+
+def _votes(detail: ProposalDetail, agreed: Consortium) -> None:
+    votes, needed = detail.proposal.votes, ""
+    voters = set(votes)
+    if detail.plan:
+        voters |= {member.name for member in agreed.members}
+        needed = f"{detail.plan.approvals_needed} must approve"
+    with elements.card("Votes", needed):
+        labels = {True: "for", False: "against", None: "has not voted"}
+        elements.facts({name: labels[votes.get(name)] for name in sorted(voters)})
+
+
+def _plan(plan: Plan) -> None:
+    before, after = _terms(plan.before), _terms(plan.after)
+    changed = [name for name in before | after if before.get(name) != after.get(name)]
+    if not changed:
+        return
+    with elements.table(("", "Now", "Afterwards")) as cell:
+        for name in changed:
+            cell().classes("quiet").write(name)
+            cell().write(before.get(name, "nobody"))
+            cell().classes("name").write(after.get(name, "nobody"))
+
+
+def _terms(agreed: Consortium) -> dict[str, str]:
+    quorums, numbers = Quorums.of(agreed), asdict(agreed.rules) | asdict(agreed.limits)
+    return {
+        "members": ", ".join(member.name for member in agreed.members),
+        "nodes needed to order": f"{quorums.ordering} of {len(quorums.nodes)}",
+        "signatures needed to certify": f"{quorums.certifying} of {len(quorums.nodes)}",
+        **{name.replace("_", " "): f"{each:,}" for name, each in numbers.items()},
+        **{f"models under {namespace}": member for namespace, member in agreed.namespaces},
+    }

@@ -1,0 +1,143 @@
+"""The first page: how much there is, how fast it grows, who certifies it, what happened last."""
+
+from typing import Final, NamedTuple
+
+from twinledger.consortium.members import Consortium
+from twinledger.mirror.explorer import elements, frame, words
+from twinledger.mirror.explorer.charts import TimeChart
+from twinledger.mirror.explorer.pages import members, sentences
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.following.progress import Progress
+from twinledger.mirror.reading import consortium, history, menus, overview
+from twinledger.mirror.reading.answers import HistoryEntry, Span
+from twinledger.mirror.reading.view import View
+
+_RECENT: Final = 6
+
+
+class _Scale(NamedTuple):
+    title: str
+    per: str
+    every_us: int
+    periods: int
+
+
+_SCALES: Final = {
+    "hour": _Scale("1 h", "a minute", words.MINUTE_US, 60),
+    "day": _Scale("24 h", "an hour", words.HOUR_US, 24),
+    "month": _Scale("30 d", "a day", words.DAY_US, 30),
+}
+
+
+class _Glance(NamedTuple):
+    overview: overview.Overview
+    consortium: Consortium
+    models: int
+    span: Span | None
+
+
+def _glance(view: View, progress: Progress) -> _Glance:
+    summary, models = overview.overview(view, progress), menus.models_in_use(view)
+    return _Glance(summary, consortium.current(view), len(models), menus.span(view))
+
+
+def _recent(view: View) -> list[tuple[HistoryEntry, dict[str, str]]]:
+    entries = history.recent(view, limit=_RECENT)
+    return [(each, sentences.units_of(view, each.update.twin_id)) for each in entries]
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page, and keeps it up to date."""
+    glance = await visit.ask(_glance, visit.mirror.follower.progress)
+
+    async def latest() -> _Glance:
+        return glance
+
+    async def anew() -> _Glance:
+        nonlocal glance
+        glance = await visit.ask(_glance, visit.mirror.follower.progress)
+        return glance
+
+    companies = words.count(len(glance.consortium.members), "company", "companies")
+    subtitle = f"{companies}, one history. Everything below is certified."
+    with frame.heading(glance.overview.name, subtitle).actions:
+        frame.search_box()
+    figures = Region("the numbers", anew, lambda each: _figures(visit, each))
+    figures.draw(glance)
+    with elements.line(classes="columns level"):
+        rates = _Rates(visit, glance.overview.newest.time_us)
+        with elements.card("Members", "and the newest block"):
+            signers = Region("members", latest, lambda each: _members(visit, each), "")
+    with elements.card("What happened last", "times in UTC"):
+        recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
+    for reload in (signers.reload, rates.reload, recent.reload):
+        await reload()
+    for reload in (figures.keep_up, signers.keep_up, rates.reload, recent.keep_up):
+        visit.follow(reload)
+
+
+def _figures(visit: Visit, glance: _Glance) -> None:
+    counts, newest = glance.overview.counts, glance.overview.newest
+    for alarm in glance.overview.alarms:
+        elements.alarm(alarm.text, alarm.advice)
+    with elements.line(classes="tiles"):
+        with elements.link("", "/twins", "card"):
+            kinds = words.count(glance.models, "kind")
+            elements.figure(f"{counts.twins:,}", f"{words.noun(counts.twins, 'twin')} of {kinds}")
+        with elements.link("", "/compare", "card"):
+            label = f"{words.noun(counts.samples, 'reading')} in {counts.series:,} series"
+            elements.figure(f"{counts.samples:,}", label)
+        with elements.link("", "/blocks", "card"):
+            label = f"{words.noun(newest.height, 'block')}, the newest "
+            with elements.figure(f"{newest.height:,}", label):
+                visit.age(newest.time_us)
+        with elements.link("", "/members", "card"):
+            signed = f"{len(newest.certified_by)} of {counts.members}"
+            elements.figure(signed, "members signed the newest")
+
+
+def _members(visit: Visit, glance: _Glance) -> None:
+    for member in glance.consortium.members:
+        members.entry(visit, member, glance.overview.newest)
+
+
+def _last(visit: Visit, entries: list[tuple[HistoryEntry, dict[str, str]]]) -> None:
+    if not entries:
+        elements.empty(
+            "Nothing has happened yet that you may read.",
+            "Updates of twins appear here as soon as they are certified.",
+        )
+    for entry, units in entries:
+        sentences.update(visit, entry, units, named=True)
+
+
+class _Rates:
+    """The card with the chart. It begins with the shortest scale on which something happened."""
+
+    def __init__(self, visit: Visit, newest_us: int) -> None:
+        quiet_us = words.now_us() - newest_us
+        fitting = (key for key, each in _SCALES.items() if quiet_us < each.every_us * each.periods)
+        self._visit, self._scale = visit, next(fitting, "month")
+        with elements.card(classes="rates"):
+            with elements.line(classes="card-head"):
+                self._title = elements.Tag("h2")
+                titles = {key: each.title for key, each in _SCALES.items()}
+                elements.chips("Period", titles, self._scale, self._choose)
+            self._chart = TimeChart("The ledger's activity over time", bars=True)
+            self._region = Region("the rates", self._load, self._draw, "")
+        self.reload = self._region.reload
+
+    async def _choose(self, scale: str) -> None:
+        self._scale = scale
+        await self.reload()
+
+    async def _load(self) -> tuple[_Scale, tuple[overview.Rate, ...]]:
+        scale = _SCALES[self._scale]
+        rates = self._visit.ask(overview.rates, every_us=scale.every_us, periods=scale.periods)
+        return scale, await rates
+
+    def _draw(self, answer: tuple[_Scale, tuple[overview.Rate, ...]]) -> None:
+        scale, rates = answer
+        whole = any(each.transactions is not None for each in rates)
+        self._title.write(f"{'Transactions' if whole else 'Blocks'} {scale.per}")
+        self._chart.show((each.from_us, each.transactions if whole else each.blocks) for each in rates)

@@ -1,0 +1,64 @@
+"""The answer of the search box: twins, a block, a transaction or members."""
+
+import re
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from nicegui import ui
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.explorer import elements, frame, words
+from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.reading import consortium, filters, twins
+from twinledger.mirror.reading.view import View
+
+_TWINS_MAX: Final = 12
+_HEIGHT: Final = re.compile(r"(?:block )?([0-9][0-9,]{0,18})", re.IGNORECASE)
+_TRANSACTION: Final = re.compile(r"[0-9A-Fa-f]{64}")
+
+
+class _Hit(NamedTuple):
+    title: str
+    kind: str
+    href: str
+
+
+def _search(view: View, text: str) -> list[_Hit]:
+    hits = []
+    if (height := _HEIGHT.fullmatch(text)) and int(height[1].replace(",", "")) <= view.height:
+        digits = int(height[1].replace(",", ""))
+        hits.append(_Hit(f"Block {digits:,}", "block", f"/blocks/{digits}"))
+    if _TRANSACTION.fullmatch(text):
+        hits.append(_Hit(text, "transaction", f"/transactions/{text}"))
+    hits += [
+        _Hit(member.name, "member", elements.address("/members", {"member": member.name}))
+        for member in consortium.current(view).members
+        if text.lower() in member.name.lower()
+    ]
+    page = twins.page(view, filters.parse_search(text), limit=_TWINS_MAX)
+    hits += [
+        _Hit(each.id, f"{words.model(each.model)} of {each.owner}", f"/twins/{each.id}")
+        for each in page.items
+    ]
+    if page.next:
+        hits.append(_Hit("All twins that match", "", elements.address("/twins", {"q": text})))
+    return hits
+
+
+async def show(visit: Visit) -> None:
+    """Lists what a text names, or goes there if that is one thing."""
+    text = visit.parameter("q")
+    hits = await visit.ask(_search, text)
+    if len(hits) == 1:
+        visit.go_to(hits[0].href)
+    with frame.heading("Search").actions:
+        frame.search_box(text)
+    with elements.card():
+        if not hits:
+            advice = "Type part of a twin's id or a member's name, a block's number, or a whole id."
+            elements.empty("Nothing that you may see matches.", advice)
+        for hit in hits:
+            with elements.line(classes="entry"):
+                with elements.line(classes="grows"):
+                    elements.link(hit.title, hit.href, "name")
+                elements.note(hit.kind)

@@ -1,0 +1,86 @@
+"""Updates as lists of sentences, and the links between the pages of a list."""
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from twinledger.client.wire import from_message
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.explorer import claims, elements, verifying, words
+from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.reading import twins
+from twinledger.mirror.reading.answers import HistoryEntry
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import TELEMETRY
+
+_EFFECTS_MAX: Final = 4
+_SENTENCE_MAX: Final = 240
+
+
+def units_of(view: View, twin_id: str) -> dict[str, str]:
+    """Returns the units of a twin's values by key."""
+    twin = twins.get(view, twin_id)
+    return {each.key: each.unit for each in (*twin.properties, *(s.last for s in twin.series))}
+
+
+def update(visit: Visit, entry: HistoryEntry, units: Mapping[str, str], *, named: bool) -> None:
+    """Adds an update with its Verify. `named` is for a list about many twins, on one line."""
+    change, authors = entry.update, words.authors(entry.update.origin.authors)
+    times_us = [each.times_us[-1] for each in change.operation.record.batches if each.times_us]
+    time_us = max(times_us, default=change.origin.effective_time_us)
+    effects = list(_effects(entry, units))
+    if len(effects) > _EFFECTS_MAX:
+        effects[_EFFECTS_MAX:] = [(f"and {len(effects) - _EFFECTS_MAX:,} more", "")]
+    with elements.line(classes="entry"):
+        when = elements.line(f"{words.day(time_us)} {words.clock(time_us)}", "note when")
+        when.set(title=words.moment(time_us, seconds=True))
+        with elements.line(classes="grows"):
+            if named:
+                elements.twin_link(change.twin_id)
+            for position, (before, value) in enumerate(effects):
+                elements.text(f"{', ' if position else ' '}{before}")
+                elements.text(value, "value")
+            if named:
+                elements.text(f" {'reported by' if times_us else 'by'} {authors}", "quiet")
+            else:
+                with elements.note(f"{authors}, "):
+                    elements.block_link(change.origin.height).classes("subtle")
+        subject = f"{change.twin_id}: {', '.join(map(''.join, effects))}, by {authors}."
+        verifying.button(visit, claims.of_update(visit, change.twin_id, change.version, subject))
+
+
+def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yields what an update did, each as plain words and the words to stress after them."""
+    operation = entry.update.operation
+    match entry.update.kind:
+        case "record" if operation.record.batches:
+            for batch in operation.record.batches:
+                last = (*batch.doubles[-1:], *batch.ints[-1:], *map(from_message, batch.values[-1:]))
+                count = len(batch.times_us)
+                lead = f"{count:,} readings of {batch.series}, the last" if count > 1 else batch.series
+                yield f"{lead} ", words.value(last[0], units.get(f"{TELEMETRY}/{batch.series}", ""))
+        case "update_twin" if entry.changes:
+            for each in entry.changes:
+                name, unit = words.key(each.key), units.get(each.key, "")
+                old = f" {words.value(each.old)} to" if each.had_value else ""
+                if each.removed:
+                    yield f"{name} ", "removed"
+                else:
+                    yield f"{name}{old} ", words.value(each.new, unit)
+        case "create_twin":
+            yield "created as ", words.model(operation.create_twin.model)
+        case "relate" | "unrelate":
+            link = getattr(operation, entry.update.kind)
+            since = "now" if entry.update.kind == "relate" else "no longer"
+            yield f"{since} {words.relationship(link.name)} ", link.target_id
+        case _:
+            yield shortened(entry.sentence, _SENTENCE_MAX), ""
+
+
+def more(visit: Visit, cursor: str | None, onwards: str, back: str, name: str = "after") -> None:
+    """Adds the links to the next page of a list and to its first, where there are such pages."""
+    if cursor or visit.parameter(name):
+        with elements.line(classes="beside"):
+            if visit.parameter(name):
+                elements.link(back, visit.address(**{name: None}), "button")
+            if cursor:
+                elements.link(onwards, visit.address(**{name: cursor}), "button", rel="next")

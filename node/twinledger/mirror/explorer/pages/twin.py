@@ -1,0 +1,176 @@
+"""One twin: its values, charts, history and surroundings, all under one time slider."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from nicegui import background_tasks, ui
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.explorer import claims, elements, frame, verifying, words
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.pages import sentences, twin_cards
+from twinledger.mirror.explorer.pages.twin_charts import ValueChart
+from twinledger.mirror.explorer.slider import TimeSlider
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.reading import chain, consortium, history, menus, twins
+from twinledger.mirror.reading.answers import HistoryEntry, Page, Span, TwinDetail, Value
+from twinledger.mirror.reading.view import View
+
+_CHARTS_MAX: Final = 3
+_HISTORY_PAGE: Final = 8
+_SETTLED_S: Final = 0.6
+"""The slider rests this long before the node is asked for a proof."""
+
+
+def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, str]:
+    signed = len(chain.block(view, view.height).certified_by)
+    certified = f"certified by {signed} of {len(consortium.current(view).members)}"
+    return twins.get(view, twin_id), menus.span(view, twin_id), certified
+
+
+def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
+    """Returns a twin at a time, or None if it did not exist yet."""
+    try:
+        return twins.get(view, twin_id, time_us=time_us)
+    except LedgerError as error:
+        if error.code is not Code.TWIN_NOT_FOUND or time_us is None:
+            raise
+        return None
+
+
+def _charted(twin: TwinDetail, chosen: str) -> list[Value]:
+    """Returns the values with a chart: the chosen one and the first series, or else the newest."""
+    numbers = [each for each in twin_cards.values_of(twin) if words.is_number(each.value)]
+    series = [each for each in numbers if claims.is_series(each.key) and each.key != chosen]
+    charted = [each for each in numbers if each.key == chosen] + series
+    changed = [each for each in numbers if each.version != 1]
+    return charted[:_CHARTS_MAX] or sorted(changed, key=lambda each: -each.time_us)[:1]
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page."""
+    newest, span, certified = await visit.ask(_opening, visit.request.path_params["twin"])
+    _heading(visit, newest, certified)
+    page = _TwinPage(visit, newest, span)
+    await page.move()
+    visit.follow(page.keep_up)
+
+
+def _heading(visit: Visit, twin: TwinDetail, certified: str) -> None:
+    heading = frame.heading(twin.id, above=frame.section("Twins"))
+    with heading.badges:
+        elements.badge(f"{words.model(twin.model)} of {twin.owner}").set(title=twin.model)
+        elements.badge(certified, "proven")
+        if twin.retired:
+            elements.badge("retired", "attention")
+    with heading.actions:
+        elements.link("Compare", elements.address("/compare", {"model": twin.model}), "button")
+        verifying.button(visit, claims.of_twin(visit, twin.id), "Verify the whole twin")
+
+
+class _TwinPage:
+    """The cards below the heading, and what they all follow: the twin at the slider's time."""
+
+    def __init__(self, visit: Visit, newest: TwinDetail, span: Span | None) -> None:
+        self._visit, self._id = visit, newest.id
+        self._twin: TwinDetail | None = newest
+        self._older: str | None = None
+        self._proving: asyncio.Task[None] | None = None
+        self._units = {each.key: each.unit for each in twin_cards.values_of(newest)}
+        charted = _charted(newest, visit.parameter("chart"))
+        self._main_key = charted[0].key if charted else ""
+        with frame.columns() as (wide, narrow):
+            with wide:
+                self._charts = [ValueChart(visit, newest, each) for each in charted]
+                self._values = Region("its values", self._load_twin, self._draw_values)
+                with elements.card("History", "times in UTC"):
+                    self._history = Region("history", self._load_history, self._draw_history, "")
+            with narrow:
+                self._proof = Tag("section", "card proof region")
+                self._around = Region("its surroundings", self._load_around, self._draw_around)
+        earliest_us = span.earliest_us if span else words.now_us()
+        self._slider = TimeSlider(visit, earliest_us, self.move)
+
+    async def move(self) -> None:
+        """Shows everything at the slider's time."""
+        self._older = None
+        await self._values.reload()
+        for chart in self._charts:
+            await chart.show(self._twin, self._slider.at_us)
+        await self._history.reload()
+        await self._around.reload()
+        if self._proving:
+            self._proving.cancel()
+        self._proof.clear()
+        if value := twin_cards.value_at(self._twin, self._main_key):
+            with self._proof:
+                elements.loading("the proof, and checking it")
+            rest_s = _SETTLED_S if self._proving else 0
+            self._proving = background_tasks.create(self._prove(value, rest_s), name="proof")
+
+    async def keep_up(self) -> None:
+        """Shows new updates, unless the visitor is looking at the past."""
+        if self._slider.at_us is not None:
+            return
+        before = self._twin and self._twin.version
+        await self._values.keep_up()
+        if self._twin and self._twin.version != before:
+            for chart in self._charts:
+                await chart.show(self._twin, None)
+            if self._older is None:
+                await self._history.keep_up()
+            await self._around.keep_up()
+
+    async def _prove(self, value: Value, rest_s: float) -> None:
+        await asyncio.sleep(rest_s)
+        if not self._proof.is_deleted:
+            claim = claims.of_value(self._visit, self._id, value)
+            await verifying.explain(self._visit, claim, self._proof, brief=True)
+
+    async def _load_twin(self) -> TwinDetail | None:
+        self._twin = await self._visit.ask(_as_of, self._id, self._slider.at_us)
+        return self._twin and twin_cards.without_height(self._twin)
+
+    def _draw_values(self, twin: TwinDetail | None) -> None:
+        if twin is None:
+            with elements.card():
+                advice = "Move the slider to the right."
+                elements.empty(f"{self._id} did not exist yet at this time.", advice)
+            return
+        twin_cards.values(self._visit, twin, [chart.key for chart in self._charts])
+        twin_cards.commands(self._visit, twin)
+
+    async def _load_history(self) -> Page[HistoryEntry]:
+        until_us = self._slider.at_us
+        return await self._visit.ask(
+            history.of_twin, self._id, until_us=until_us, limit=_HISTORY_PAGE, after=self._older
+        )
+
+    def _draw_history(self, page: Page[HistoryEntry]) -> None:
+        if not page.items:
+            elements.empty("No updates up to this time that you may read.")
+        for entry in page.items:
+            sentences.update(self._visit, entry, self._units, named=False)
+        if page.next or self._older:
+            with elements.line(classes="entry"):
+                if self._older:
+                    elements.button("Newest", lambda: self._turn(None))
+                if page.next:
+                    elements.button("Older", lambda: self._turn(page.next))
+
+    async def _turn(self, cursor: str | None) -> None:
+        self._older = cursor
+        await self._history.reload()
+
+    async def _load_around(self) -> twin_cards.Surroundings | None:
+        if self._twin is None:
+            return None
+        return await self._visit.ask(twin_cards.surroundings, self._twin)
+
+    def _draw_around(self, around: twin_cards.Surroundings | None) -> None:
+        if around is not None:
+            twin_cards.connections(self._visit, around, self._slider.at)
+            twin_cards.dependents(around, self._slider.at)
+            twin_cards.readers(around.twin)
+            twin_cards.about(around.twin)

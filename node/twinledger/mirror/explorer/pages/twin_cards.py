@@ -1,0 +1,201 @@
+"""The cards on a twin's page that only list things: values, commands, connections and rights."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from twinledger.mirror.explorer import claims, elements, verifying, words
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.graphs import questions
+from twinledger.mirror.graphs.answers import Graph, Scope
+from twinledger.mirror.reading.answers import Link, TwinDetail, Value
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording import operations, phrases
+from twinledger.twins.access_rules import Effect, Rule
+from twinledger.twins.commands import Command
+
+_VALUES_MAX: Final = 100
+_LINKS_MAX: Final = 10
+_NAMED_MAX: Final = 4
+_RULES_MAX: Final = 10
+_TRACED_MAX: Final = 1_000
+
+
+def values_of(twin: TwinDetail) -> list[Value]:
+    """Returns the last sample of each series, then the properties."""
+    return [*(each.last for each in twin.series), *twin.properties]
+
+
+def value_at(twin: TwinDetail | None, key: str) -> Value | None:
+    """Returns the value with a key, or None."""
+    return next((each for each in values_of(twin) if each.key == key), None) if twin else None
+
+
+def without_height(twin: TwinDetail) -> TwinDetail:
+    """Returns a twin that compares equal as long as it has not changed itself."""
+    return replace(twin, height=0, policy=replace(twin.policy, height=0))
+
+
+def values(visit: Visit, twin: TwinDetail, charted: Collection[str]) -> None:
+    """Adds the values, each with its author, both clocks and Verify."""
+    wanted = visit.parameter("values")
+    matching = [each for each in values_of(twin) if wanted.lower() in each.key.lower()]
+    with elements.card("Values", "you may read only some" if twin.partial else ""):
+        if wanted or len(matching) > _VALUES_MAX:
+            with elements.form(f"/twins/{twin.id}"):
+                elements.field(f"Search among {len(values_of(twin)):,}", "values", wanted, "search")
+        if not matching:
+            elements.empty("It has no values that you may read.")
+            return
+        with elements.table(("Name", "Value", "Reported", ""), numeric=[3]) as cell:
+            for value in matching[:_VALUES_MAX]:
+                with cell():
+                    if words.is_number(value.value) and value.key not in charted:
+                        chart = elements.link(words.key(value.key), visit.address(chart=value.key))
+                        chart.set(title="Show its chart")
+                    else:
+                        elements.text(words.key(value.key))
+                cell().classes("value").write(words.value(value.value, value.unit))
+                with cell():
+                    _clocks(value)
+                with cell():
+                    verifying.button(visit, claims.of_value(visit, twin.id, value))
+
+
+def _clocks(value: Value) -> None:
+    origin = value.origin
+    stated = claims.is_series(value.key) or origin.observed_at_us is not None
+    with elements.note(f"by {words.authors(origin.authors)}"):
+        with elements.line(f"observed {words.moment(value.time_us)}, " if stated else ""):
+            recorded = f"recorded {words.moment(origin.block_time_us)}"
+            elements.link(recorded, f"/blocks/{origin.height}", "subtle", title="Show the block")
+
+
+def commands(visit: Visit, twin: TwinDetail) -> None:
+    """Adds the newest requests to its devices with their answers, if it has any."""
+    if not twin.commands:
+        return
+    with elements.card("Commands"):
+        for command in reversed(twin.commands[-_LINKS_MAX:]):
+            with elements.line(classes="entry"):
+                with elements.line(classes="grows"):
+                    elements.text(command.name, "value")
+                    elements.text("" if command.value is None else f" {words.value(command.value)}")
+                    elements.note(f"sent by {words.authors([command.sender])}; {_fate(command)}")
+                expired = not command.answered and command.deadline_us <= words.now_us()
+                if command.error or expired:
+                    elements.badge("expired" if expired else "failed", "attention")
+                subject = f"The request {command.name} to {twin.id}, without its answer."
+                verifying.button(visit, claims.of_update(visit, twin.id, command.number, subject))
+
+
+def _fate(command: Command) -> str:
+    if not command.answered:
+        return f"no answer, due by {words.moment(command.deadline_us)}"
+    answer = operations.answer_phrase(command.result, command.error or "")
+    return f"{words.authors(command.origin.authors)} answered {answer}"
+
+
+class Surroundings(NamedTuple):
+    """A twin, the twins that lead to it, and those that are cut off without it."""
+
+    twin: TwinDetail
+    upstream: Graph
+    impact: Graph
+
+
+def surroundings(view: View, twin: TwinDetail) -> Surroundings:
+    """Returns a twin's surroundings at the time at which it was read."""
+    scope = Scope(twins=_TRACED_MAX, time_us=twin.time_us)
+    upstream = questions.upstream(view, twin.id, scope)
+    return Surroundings(twin, upstream, questions.impact(view, twin.id, scope))
+
+
+def connections(visit: Visit, around: Surroundings, at: str) -> None:
+    """Adds the twin's own relationships and those that point to it, as sentences."""
+    twin = around.twin
+    with elements.card("Connected to"):
+        for link in (*twin.incoming[:_LINKS_MAX], *twin.outgoing[:_LINKS_MAX]):
+            with elements.line(classes="entry"):
+                with elements.line(classes="grows"):
+                    _connection(twin.id, link, at)
+                verifying.button(visit, claims.of_link(visit, link), classes="button slight")
+        if not (twin.incoming or twin.outgoing):
+            elements.note("Nothing that you may see.")
+        if twin.more_incoming or max(len(twin.incoming), len(twin.outgoing)) > _LINKS_MAX:
+            with elements.line(classes="entry note"):
+                elements.link("There are more", _graph(twin.id, "around", at, steps=1))
+
+
+def _connection(twin_id: str, link: Link, at: str) -> None:
+    verb = words.relationship(link.name)
+    if link.source_id == twin_id:
+        elements.text(f"It {verb} ", "quiet")
+        elements.twin_link(link.target_id, at)
+    else:
+        elements.twin_link(link.source_id, at)
+        elements.text(f" {verb} it", "quiet")
+
+
+def _graph(twin_id: str, question: str, at: str, steps: int | None = None) -> str:
+    parameters = {"twin": twin_id, "question": question, "steps": steps, "at": at}
+    return elements.address("/graph", parameters)
+
+
+def dependents(around: Surroundings, at: str) -> None:
+    """Adds what the twin is part of or supplied by, and what depends on it."""
+    twin = around.twin
+    if not (twin.incoming or twin.outgoing):
+        return
+    with elements.card("In the network"):
+        _traced("It is part of, or depends on", around.upstream, at, "nothing")
+        _traced("If it fails, these are cut off", around.impact, at, "none")
+        with elements.line(classes="entry note"):
+            elements.link("Show on the map", elements.address("/map", {"twin": twin.id, "at": at}))
+
+
+def _traced(label: str, graph: Graph, at: str, none: str) -> None:
+    others = graph.others
+    with elements.line(classes="entry"), elements.line():
+        elements.note(label)
+        for position, each in enumerate(others[:_NAMED_MAX]):
+            elements.text(", " if position else "")
+            elements.twin_link(each.id, at)
+        if not others:
+            elements.text(none)
+        if len(others) > _NAMED_MAX or graph.cut:
+            rest = "more" if graph.cut else f"{len(others) - _NAMED_MAX:,} more"
+            elements.text(" and ")
+            elements.link(rest, _graph(graph.twin_id or "", graph.question, at))
+
+
+def readers(twin: TwinDetail) -> None:
+    """Adds who may read the twin now: by default, and by its own rules."""
+    rules = twin.policy.rules
+    with elements.card("Who may read this"), elements.line(classes="stack close"):
+        Tag("p", text=f"Admins and auditors of all members; operators and devices of {twin.owner}.")
+        for rule in rules[:_RULES_MAX]:
+            Tag("p", text=_rule(rule))
+        if twin.policy.partial or len(rules) > _RULES_MAX:
+            elements.note("It has further rules, which are not shown here.")
+
+
+def _rule(rule: Rule) -> str:
+    may = "may" if rule.effect is Effect.GRANT else "may not"
+    rights = phrases.listing(str(each.name).lower() for each in rule.permissions)
+    part = words.key(rule.path) if rule.path else "all of it"
+    end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
+    return f"By a rule, {operations.subject_phrase(rule.subject.text)} {may} {rights} {part}{end}."
+
+
+def about(twin: TwinDetail) -> None:
+    """Adds the twin's model, owner and version."""
+    with elements.card("About"):
+        with elements.fact("model"):
+            elements.link(twin.model or "none", elements.address("/twins", {"model": twin.model}))
+        elements.facts({"owner": twin.owner, "updates": f"{twin.version:,}"})
+        if twin.successor:
+            with elements.fact("replaced by"):
+                elements.twin_link(twin.successor)

@@ -1,0 +1,129 @@
+"""The card of one number of a twin: its value at the slider's time, and its chart."""
+
+from itertools import pairwise
+from statistics import median
+from typing import Final, NamedTuple
+
+from twinledger.mirror.explorer import claims, elements, verifying, words
+from twinledger.mirror.explorer.charts import TimeChart
+from twinledger.mirror.explorer.pages import twin_cards
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.explorer.words import DAY_US, HOUR_US
+from twinledger.mirror.reading import samples
+from twinledger.mirror.reading.answers import Chart, TwinDetail, Value
+
+_LENGTHS_US: Final = {"1 h": HOUR_US, "24 h": DAY_US, "30 d": 30 * DAY_US, "All": None}
+_GAP: Final = 5
+"""A pause of so many usual intervals is a gap in a series."""
+
+
+class _Window(NamedTuple):
+    from_us: int | None
+    to_us: int | None
+
+
+class ValueChart:
+    """A card whose chart ends at the newest value, and turns back with the slider.
+
+    Attributes:
+        key: The property or series.
+    """
+
+    def __init__(self, visit: Visit, twin: TwinDetail, newest: Value) -> None:
+        self.key = newest.key
+        self._visit, self._id, self._newest = visit, twin.id, newest
+        self._value: Value | None = newest
+        self._at_us: int | None = None
+        self._loaded: tuple[object, Chart] | None = None
+        self._series = claims.is_series(self.key)
+        self._length = visit.parameter("range")
+        if self._length not in _LENGTHS_US:
+            self._length = "24 h" if self._series else "All"
+        with elements.card():
+            with elements.line(classes="apart top"):
+                self._figure = Region("the value", self._load_figure, self._draw_figure, "")
+                titles = {each: each for each in _LENGTHS_US}
+                elements.chips("Length of the chart", titles, self._length, self._choose)
+            self._chart = TimeChart(f"{words.key(self.key)} of {twin.id} over time")
+            self._caption = Region("the chart", self._load, self._draw, "")
+
+    async def show(self, twin: TwinDetail | None, at_us: int | None) -> None:
+        """Shows the twin as it was at a time; None is now."""
+        self._value, self._at_us = twin_cards.value_at(twin, self.key), at_us
+        if at_us is None and self._value:
+            self._newest = self._value
+        await self._figure.reload()
+        await self._caption.reload()
+
+    async def _choose(self, length: str) -> None:
+        self._length = length
+        self._visit.remember(range=length)
+        await self._caption.reload()
+
+    async def _load_figure(self) -> tuple[Value | None, bool]:
+        return self._value, self._at_us is None
+
+    def _draw_figure(self, answer: tuple[Value | None, bool]) -> None:
+        (value, present), name = answer, words.key(self.key)
+        if value is None:
+            elements.figure("None yet", f"no {name} had been reported by this time")
+            return
+        with elements.figure(words.value(value.value, value.unit), f"{name}, "):
+            if present:
+                self._visit.age(value.time_us)
+            else:
+                elements.text(words.moment(value.time_us))
+            elements.text(f", by {words.authors(value.origin.authors)}")
+            claim = claims.of_value(self._visit, self._id, value)
+            verifying.button(self._visit, claim, classes="button slight")
+
+    def _window(self) -> _Window:
+        length_us, to_us = _LENGTHS_US[self._length], self._newest.time_us + 1
+        if length_us is None:
+            return _Window(None, None)
+        if self._at_us is not None and self._at_us < to_us:
+            to_us -= (to_us - 1 - self._at_us) // length_us * length_us
+        return _Window(to_us - length_us, to_us)
+
+    async def _load(self) -> tuple[Chart, int | None]:
+        window = self._window()
+        if self._loaded is None or self._loaded[0] != (window, self._newest):
+            chart = await self._visit.ask(
+                samples.chart, self._id, self.key, from_us=window.from_us, to_us=window.to_us
+            )
+            self._loaded = (window, self._newest), chart
+        return self._loaded[1], self._at_us
+
+    def _draw(self, answer: tuple[Chart, int | None]) -> None:
+        chart, at_us = answer
+        times_us = [each.from_us for each in chart.buckets]
+        pauses_us = [later - earlier for earlier, later in pairwise(times_us)]
+        gap_us = _GAP * median(pauses_us) if pauses_us and self._series else None
+        points: list[tuple[int, float | None]] = []
+        for bucket in chart.buckets:
+            if points and gap_us and bucket.from_us - points[-1][0] > gap_us:
+                points.append((bucket.from_us - 1, None))
+            points.append((bucket.from_us, bucket.mean))
+        self._chart.show(points, mark_us=at_us, stepped=not self._series)
+        with elements.note():
+            elements.text(_caption(chart))
+            newest, now_us = self._newest, words.now_us()
+            if gap_us and now_us - newest.time_us > gap_us:
+                silence = f" No readings since {words.moment(newest.time_us)}."
+                if now_us - newest.origin.block_time_us > gap_us:
+                    quiet = words.duration(now_us - newest.origin.block_time_us)
+                    silence += f" {words.authors(newest.origin.authors)} has sent none for {quiet}."
+                    elements.text(silence, "attention")
+                else:
+                    elements.text(silence)
+
+
+def _caption(chart: Chart) -> str:
+    if not chart.buckets:
+        return "No readings in this stretch of time. Choose a longer one."
+    count = sum(each.count for each in chart.buckets)
+    low, high = min(each.min for each in chart.buckets), max(each.max for each in chart.buckets)
+    caption = f"{words.count(count, 'reading')}, {words.number(low)} to {words.value(high, chart.unit)}"
+    if count > len(chart.buckets):
+        caption += f", drawn as means over {words.duration(chart.every_us)}"
+    return f"{caption}."

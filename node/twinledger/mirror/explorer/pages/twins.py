@@ -1,0 +1,200 @@
+"""The list of twins: search, filters, sorting and pages."""
+
+from collections.abc import Iterable, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from twinledger.mirror.explorer import claims, elements, frame, verifying, words
+from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.pages import sentences
+from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.reading import consortium, filters, menus, twins
+from twinledger.mirror.reading.answers import ListedTwin, ModelInUse, Page, Quantity, Value
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import TELEMETRY
+
+_PAGE: Final = 25
+_COUNTED_MAX: Final = 10_000
+_COLUMNS_OF_A_MODEL: Final = 4
+_CANDIDATES: Final = 10
+"""In a list of several models, each twin shows the first of so many values that it has."""
+_OPTIONS_MAX: Final = 200
+
+
+class Menus(NamedTuple):
+    """The choices of a form. `quantities` are those of the chosen model, series first."""
+
+    models: tuple[ModelInUse, ...]
+    owners: list[str]
+    quantities: list[Quantity]
+
+
+def load_menus(view: View, model: str) -> Menus:
+    """Returns the choices of a form, given the chosen model or an empty text."""
+    quantities = menus.quantities(view, filters.parse([("model", model)] if model else []))
+    ordered = sorted(quantities, key=lambda each: not each.key.startswith(f"{TELEMETRY}/"))
+    owners: list[str] = [member.name for member in consortium.current(view).members]
+    return Menus(menus.models_in_use(view), owners, ordered[:_OPTIONS_MAX])
+
+
+def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
+    """Returns the filter of the page's address, as pairs for `filters.parse` and for REST."""
+    pairs = [(name, visit.parameter(name)) for name in ("model", "owner") if visit.parameter(name)]
+    return pairs + filters.search_terms(visit.parameter("q"))
+
+
+def model_and_owner(visit: Visit, choices: Menus) -> None:
+    """Adds the choices of a model and an owner to a form."""
+    names = [words.model(each.model) for each in choices.models[:_OPTIONS_MAX]]
+    models = {
+        each.model: f"{name if names.count(name) == 1 else each.model} ({each.twins:,})"
+        for each, name in zip(choices.models, names, strict=False)
+        if each.model
+    }
+    owners = {name: name for name in choices.owners}
+    for label, name, options in (("Kind", "model", models), ("Owner", "owner", owners)):
+        chosen = visit.parameter(name)
+        elements.choice(label, name, {"": "All", **options, **_kept(chosen, options)}, chosen)
+
+
+def _kept(chosen: str, options: Iterable[str]) -> dict[str, str]:
+    """Returns an option for a choice that the menu lacks, so that the form tells the truth."""
+    return {chosen: chosen} if chosen and chosen not in options else {}
+
+
+def tabs(visit: Visit, current: str) -> None:
+    """Adds the links between the list and the comparison, which keep the filter."""
+    kept = {name: visit.parameter(name) for name in ("q", "model", "owner")}
+    with elements.line(classes="chips"):
+        for title, path in (("List", "/twins"), ("Compare over a period", "/compare")):
+            link = elements.link(title, elements.address(path, kept), "chip")
+            link.set(aria_current="page" if path == current else None)
+
+
+class _Listing(NamedTuple):
+    page: Page[ListedTwin]
+    count: int
+    columns: list[str]
+    terms: list[tuple[str, str]]
+
+
+def _listing(
+    view: View, terms: list[tuple[str, str]], sort: str, usual: Sequence[str], after: str | None
+) -> _Listing:
+    where = filters.parse(terms)
+    asked = [each.path for each in where.conditions] + [sort.removeprefix("-")]
+    columns = [path for path in dict.fromkeys(asked) if path != "id"]
+    columns += [key for key in usual if not any(key in filters.keys_of(each) for each in columns)]
+    columns = columns[: _COLUMNS_OF_A_MODEL if where.model else _CANDIDATES]
+    page = twins.page(view, where, sort=sort, columns=columns, limit=_PAGE, after=after)
+    return _Listing(page, twins.count(view, where, most=_COUNTED_MAX), columns, terms)
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page."""
+    choices = await visit.ask(load_menus, visit.parameter("model"))
+    sort, after = visit.parameter("sort", "id"), visit.parameter("after") or None
+    with frame.heading("Twins").actions:
+        tabs(visit, "/twins")
+    with elements.form("/twins", role="search"):
+        hint = "part of an id, or a test like weight>5"
+        elements.field("Search", "q", visit.parameter("q"), "search", placeholder=hint)
+        model_and_owner(visit, choices)
+        orders = {"id": "Id, A to Z", "-id": "Id, Z to A"}
+        for each in choices.quantities:
+            name = words.key(each.key)
+            orders |= {f"-{each.key}": f"{name}, highest first", each.key: f"{name}, lowest first"}
+        elements.choice("Order", "sort", orders | _kept(sort, orders), sort)
+        Tag("button", "button", "Search", type="submit")
+    usual = [each.key for each in choices.quantities]
+    await Region(
+        "twins",
+        lambda: visit.ask(_listing, chosen_terms(visit), sort, usual, after),
+        lambda listing: _draw(visit, listing),
+    ).reload()
+
+
+def _draw(visit: Visit, listing: _Listing) -> None:
+    if not listing.page.items:
+        with elements.card():
+            if listing.terms:
+                elements.empty("No twin that you may see matches.", "Try fewer filters.")
+            else:
+                advice = "Twins appear here once a member creates them and you may read them."
+                elements.empty("There are no twins to show yet.", advice)
+        return
+    with elements.card():
+        (_of_one_model if visit.parameter("model") else _of_many_models)(visit, listing)
+    with elements.line(classes="apart"):
+        with elements.note(words.count(listing.count, "twin")):
+            elements.text(" or more. " if listing.count == _COUNTED_MAX else ". ")
+            export = [*listing.terms, ("sort", visit.parameter("sort", "id")), ("format", "csv")]
+            export += [("columns", ",".join(listing.columns))] if listing.columns else []
+            elements.link("Download as CSV", elements.address("/api/v1/twins", export), download="")
+        sentences.more(visit, listing.page.next, "Next page", "First page")
+
+
+def _name(twin: ListedTwin) -> None:
+    elements.twin_link(twin.id)
+    if twin.retired:
+        elements.text(" ")
+        elements.badge("retired")
+
+
+def _of_many_models(visit: Visit, listing: _Listing) -> None:
+    headings = (partial(_sorter, visit, "Twin", "id"), "Kind", "Owner", "Value", "Reported", "")
+    with elements.table(headings, numeric=[5]) as cell:
+        for twin in listing.page.items:
+            with cell():
+                _name(twin)
+            cell().write(words.model(twin.model))
+            cell().classes("quiet").write(twin.owner)
+            values = (twin.values[path] for path in listing.columns if path in twin.values)
+            _first_value(visit, twin, next(values, None), (cell(), cell(), cell()))
+
+
+def _first_value(
+    visit: Visit, twin: ListedTwin, value: Value | None, cells: tuple[Tag, Tag, Tag]
+) -> None:
+    if value is None:
+        return
+    with cells[0], elements.line():
+        elements.text(f"{words.key(value.key)} ", "quiet")
+        elements.text(words.value(value.value, value.unit), "value")
+    with cells[1], elements.note():
+        visit.age(value.time_us)
+        elements.text(f" by {words.authors(value.origin.authors)}")
+    with cells[2]:
+        verifying.button(visit, claims.of_value(visit, twin.id, value))
+
+
+def _of_one_model(visit: Visit, listing: _Listing) -> None:
+    values = [partial(_sorter, visit, words.key(path), path) for path in listing.columns]
+    headings = (partial(_sorter, visit, "Twin", "id"), "Owner", *values)
+    with elements.table(headings, numeric=range(2, len(headings))) as cell:
+        for twin in listing.page.items:
+            with cell():
+                _name(twin)
+            cell().classes("quiet").write(twin.owner)
+            for path in listing.columns:
+                with cell():
+                    if value := twin.values.get(path):
+                        _value(visit, twin, value)
+
+
+def _value(visit: Visit, twin: ListedTwin, value: Value) -> None:
+    with elements.line():
+        elements.line(words.value(value.value, value.unit), "value")
+        with elements.note():
+            visit.age(value.time_us)
+            verifying.button(visit, claims.of_value(visit, twin.id, value), classes="button slight")
+
+
+def _sorter(visit: Visit, title: str, path: str) -> Tag:
+    """Adds a column's heading, which sorts by it; a second time, in reverse."""
+    current = visit.parameter("sort", "id")
+    first, second = ("id", "-id") if path == "id" else (f"-{path}", path)
+    link = elements.link(title, visit.address(sort=second if current == first else first, after=None))
+    if current in (first, second):
+        link.set(aria_current=True, data_order="↓" if current.startswith("-") else "↑")
+    return link
