@@ -136,7 +136,9 @@ def _compare_totals(proof: Proof, twin: RankedTwin, period_us: int) -> str:
             " Load it again: readings may have arrived since."
         )
     scale = max(abs(twin.min), abs(twin.max))
-    figures = zip((twin.min, twin.max, twin.mean), map(totals.get, ("min", "max", "mean")), strict=True)
+    figures = zip(
+        (twin.min, twin.max, twin.mean), map(totals.get, ("min", "max", "mean")), strict=True
+    )
     if totals["numbers"] < twin.count or not all(
         math.isclose(ours, proven, abs_tol=scale * 1e-9) for ours, proven in figures
     ):

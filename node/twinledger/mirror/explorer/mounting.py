@@ -29,7 +29,8 @@ async def _no_such_page(_visit: Visit) -> None:
     raise LedgerError(Code.URL_NOT_FOUND)
 
 
-PAGES: Final = (Page("/", "Overview", overview.show),
+PAGES: Final = (
+    Page("/", "Overview", overview.show),
     Page("/search", "", search.show),
     Page("/twins", "Twins", twins.show),
     Page("/twins/{twin}", "Twins", twin.show),
@@ -40,7 +41,8 @@ PAGES: Final = (Page("/", "Overview", overview.show),
     Page("/members", "Members", members.show_members),
     Page("/proposals", "Proposals", members.show_proposals),
     Page("/proposals/{proposal}", "Proposals", members.show_proposal),
-    Page("/{_rest:path}", "", _no_such_page),)
+    Page("/{_rest:path}", "", _no_such_page),
+)
 
 
 class _ForBrowsers(Mount):

@@ -1,8 +1,7 @@
 """Verify: gets a proof, checks it, and says in sentences what it proves and what it does not."""
 
 import re
-from collections.abc import Awaitable, Callable
-from typing import Final, NamedTuple
+from typing import Final
 
 from nicegui import ui
 

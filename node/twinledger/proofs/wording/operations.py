@@ -218,7 +218,9 @@ def _delete_rule(message: operation_pb2.DeleteAccessRule) -> Actions:
 
 def _put_sign_off(message: operation_pb2.PutSignOff) -> Actions:
     sign_off = message.sign_off
-    parties = f"{sign_off.required} of these parties ({'; '.join(map(subject_phrase, sign_off.parties))})"
+    parties = (
+        f"{sign_off.required} of these parties ({'; '.join(map(subject_phrase, sign_off.parties))})"
+    )
     use = f"{_permissions(sign_off)} {_part(message.twin_id, sign_off.path)}"
     return [(Verb.REQUIRE, f"the signatures of {parties} to {use}{_expiry(sign_off)}")]
 

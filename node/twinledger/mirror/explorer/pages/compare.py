@@ -185,7 +185,9 @@ def _first(visit: Visit, question: _Question, twin: RankedTwin, total: int) -> N
 
 
 def _table(visit: Visit, question: _Question, ranked: list[RankedTwin]) -> None:
-    others = [each for each in (Statistic.MEAN, Statistic.MIN, Statistic.MAX) if each != question.order]
+    others = [
+        each for each in (Statistic.MEAN, Statistic.MIN, Statistic.MAX) if each != question.order
+    ]
     headings = ("Twin", _ORDERS[question.order], "", *map(_ORDERS.__getitem__, others))
     largest = max(abs(question.figure(twin)[0]) for twin in ranked) or 1
     numeric = [1, *range(3, len(headings)), len(headings) + 1]

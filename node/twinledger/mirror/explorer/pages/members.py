@@ -35,7 +35,9 @@ def entry(visit: Visit, member: Member, newest: BlockSummary) -> None:
     """Adds a member with its nodes, and whether it signed the newest block."""
     with elements.line(classes="entry"):
         with elements.line(classes="grows"):
-            elements.link(member.name, elements.address("/members", {"member": member.name}), "name")
+            elements.link(
+                member.name, elements.address("/members", {"member": member.name}), "name"
+            )
             nodes = [f"{node.node_id}{_standing(visit, node)}" for node in member.nodes]
             elements.note("; ".join(nodes) or "has no node")
         _signature(visit, member, newest)
@@ -118,7 +120,10 @@ def _member(visit: Visit, member: Member, newest: BlockSummary) -> None:
                 elements.link("Twins", elements.address("/twins", {"owner": member.name}))
                 elements.link("Identities", visit.address(member=member.name, after=None))
         for node in member.nodes:
-            rows = {"node": f"{node.node_id}{_standing(visit, node)}", "address": node.client_address}
+            rows = {
+                "node": f"{node.node_id}{_standing(visit, node)}",
+                "address": node.client_address,
+            }
             if node.certificates:
                 rows["certificate until"] = words.day(_expiry_us(node))
             elements.facts(rows)

@@ -140,4 +140,6 @@ class _Rates:
         scale, rates = answer
         whole = any(each.transactions is not None for each in rates)
         self._title.write(f"{'Transactions' if whole else 'Blocks'} {scale.per}")
-        self._chart.show((each.from_us, each.transactions if whole else each.blocks) for each in rates)
+        self._chart.show(
+            (each.from_us, each.transactions if whole else each.blocks) for each in rates
+        )

@@ -1,12 +1,8 @@
 """The answer of the search box: twins, a block, a transaction or members."""
 
 import re
-from contextlib import suppress
 from typing import Final, NamedTuple
 
-from nicegui import ui
-
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import elements, frame, words
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.reading import consortium, filters, twins

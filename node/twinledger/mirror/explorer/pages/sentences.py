@@ -54,9 +54,15 @@ def _effects(entry: HistoryEntry, units: Mapping[str, str]) -> Iterator[tuple[st
     match entry.update.kind:
         case "record" if operation.record.batches:
             for batch in operation.record.batches:
-                last = (*batch.doubles[-1:], *batch.ints[-1:], *map(from_message, batch.values[-1:]))
+                last = (
+                    *batch.doubles[-1:],
+                    *batch.ints[-1:],
+                    *map(from_message, batch.values[-1:]),
+                )
                 count = len(batch.times_us)
-                lead = f"{count:,} readings of {batch.series}, the last" if count > 1 else batch.series
+                lead = (
+                    f"{count:,} readings of {batch.series}, the last" if count > 1 else batch.series
+                )
                 yield f"{lead} ", words.value(last[0], units.get(f"{TELEMETRY}/{batch.series}", ""))
         case "update_twin" if entry.changes:
             for each in entry.changes:

@@ -1,10 +1,9 @@
 """One twin: its values, charts, history and surroundings, all under one time slider."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from typing import Final
 
-from nicegui import background_tasks, ui
+from nicegui import background_tasks
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words

@@ -1,8 +1,7 @@
 """The cards on a twin's page that only list things: values, commands, connections and rights."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from dataclasses import replace
-from itertools import groupby
 from typing import Final, NamedTuple
 
 from twinledger.mirror.explorer import claims, elements, verifying, words

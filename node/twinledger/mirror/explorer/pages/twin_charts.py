@@ -123,7 +123,9 @@ def _caption(chart: Chart) -> str:
         return "No readings in this stretch of time. Choose a longer one."
     count = sum(each.count for each in chart.buckets)
     low, high = min(each.min for each in chart.buckets), max(each.max for each in chart.buckets)
-    caption = f"{words.count(count, 'reading')}, {words.number(low)} to {words.value(high, chart.unit)}"
+    caption = (
+        f"{words.count(count, 'reading')}, {words.number(low)} to {words.value(high, chart.unit)}"
+    )
     if count > len(chart.buckets):
         caption += f", drawn as means over {words.duration(chart.every_us)}"
     return f"{caption}."

@@ -194,7 +194,9 @@ def _sorter(visit: Visit, title: str, path: str) -> Tag:
     """Adds a column's heading, which sorts by it; a second time, in reverse."""
     current = visit.parameter("sort", "id")
     first, second = ("id", "-id") if path == "id" else (f"-{path}", path)
-    link = elements.link(title, visit.address(sort=second if current == first else first, after=None))
+    link = elements.link(
+        title, visit.address(sort=second if current == first else first, after=None)
+    )
     if current in (first, second):
         link.set(aria_current=True, data_order="↓" if current.startswith("-") else "↑")
     return link
