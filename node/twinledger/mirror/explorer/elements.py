@@ -18,6 +18,8 @@ from twinledger.ledger.untrusted import printable
 _UNBROKEN: Final = "\N{NO-BREAK SPACE}"
 Tone = Literal["", "proven", "attention", "failed"]
 """The accent means certified or proven, amber means look at this, red means a failed proof."""
+ColumnHeading = str | Callable[[], object]
+"""A text, or a function that adds one."""
 
 
 class Tag(Element):
@@ -131,11 +133,11 @@ def facts(rows: Mapping[str, str], classes: str = "") -> None:
 
 @contextmanager
 def table(
-    headings: Sequence[str | Callable[[], object]], numeric: Iterable[int] = ()
+    headings: Sequence[ColumnHeading], numeric: Iterable[int] = ()
 ) -> Iterator[Callable[[], Tag]]:
     """Adds a table, and yields the function that adds its next cell; rows follow by themselves.
 
-    A heading is a text, or a function that adds one. `numeric` are the columns that align right.
+    `numeric` are the columns that align right.
     On a phone each row becomes a block in which the cells repeat their headings.
     """
     right = set(numeric)

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from twinledger.client.wire import microseconds
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.mirror.explorer import units
@@ -155,7 +155,7 @@ def parse_time(text: str) -> int:
         LedgerError: BAD_REQUEST.
     """
     try:
-        if text.removeprefix("-").isdecimal() and abs(int(text)) < 1 << 62:
+        if text.removeprefix("-").isdecimal() and abs(int(text)) <= INT_MAX:
             return int(text)
         date = datetime.fromisoformat(text)
         return microseconds(date if date.tzinfo else date.replace(tzinfo=UTC))

@@ -66,10 +66,10 @@ def values(visit: Visit, twin: TwinDetail, charted: Collection[str]) -> None:
 def _clocks(value: Value) -> None:
     origin = value.origin
     stated = claims.is_series(value.key) or origin.observed_at_us is not None
-    with elements.note(f"by {words.authors(origin.authors)}"):
-        with elements.line(f"observed {words.moment(value.time_us)}, " if stated else ""):
-            recorded = f"recorded {words.moment(origin.block_time_us)}"
-            elements.link(recorded, f"/blocks/{origin.height}", "subtle", title="Show the block")
+    observed = f"observed {words.moment(value.time_us)}, " if stated else ""
+    with elements.note(f"by {words.authors(origin.authors)}"), elements.line(observed):
+        recorded = f"recorded {words.moment(origin.block_time_us)}"
+        elements.link(recorded, f"/blocks/{origin.height}", "subtle", title="Show the block")
 
 
 def commands(visit: Visit, twin: TwinDetail) -> None:

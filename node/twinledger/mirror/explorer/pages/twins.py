@@ -73,7 +73,7 @@ def tabs(visit: Visit, current: str) -> None:
 
 class _Listing(NamedTuple):
     page: Page[ListedTwin]
-    count: int
+    total: int
     columns: list[str]
     terms: list[tuple[str, str]]
 
@@ -126,8 +126,8 @@ def _draw(visit: Visit, listing: _Listing) -> None:
     with elements.card():
         (_of_one_model if visit.parameter("model") else _of_many_models)(visit, listing)
     with elements.line(classes="apart"):
-        with elements.note(words.count(listing.count, "twin")):
-            elements.text(" or more. " if listing.count == _COUNTED_MAX else ". ")
+        with elements.note(words.count(listing.total, "twin")):
+            elements.text(" or more. " if listing.total == _COUNTED_MAX else ". ")
             export = [*listing.terms, ("sort", visit.parameter("sort", "id")), ("format", "csv")]
             export += [("columns", ",".join(listing.columns))] if listing.columns else []
             elements.link("Download as CSV", elements.address("/api/v1/twins", export), download="")
@@ -170,7 +170,11 @@ def _first_value(
 
 def _of_one_model(visit: Visit, listing: _Listing) -> None:
     values = [partial(_sorter, visit, words.key(path), path) for path in listing.columns]
-    headings = (partial(_sorter, visit, "Twin", "id"), "Owner", *values)
+    headings: list[elements.ColumnHeading] = [
+        partial(_sorter, visit, "Twin", "id"),
+        "Owner",
+        *values,
+    ]
     with elements.table(headings, numeric=range(2, len(headings))) as cell:
         for twin in listing.page.items:
             with cell():
