@@ -148,10 +148,10 @@ def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
             elements.text("An amount is the mean of the readings times the time that they cover. ")
             if answer.total > len(answer.twins):
                 elements.text(f"The {len(answer.twins)} with the highest mean were compared. ")
-        export = [*twins.chosen_terms(visit), ("path", question.quantity.key), ("format", "csv")]
+        export = [*twins.chosen_terms(visit), ("limit", str(_CANDIDATES)), ("format", "csv")]
         export += [("from", words.time_parameter(question.from_us))]
         export += [("to", words.time_parameter(question.to_us))]
-        elements.link("Download as CSV", elements.address("/api/v1/ranking", export), download="")
+        elements.link("Download as CSV", elements.address(f"/api/v1/ranking/{question.quantity.key}", export), download="")
 
 
 def _reporters(twin: RankedTwin) -> str:

@@ -1,0 +1,111 @@
+"""A small ledger for the explorer's tests: chargers, a van, and a twin full of hostile text.
+
+Yesterday charger-1 gave 10 kW all day, 240 kWh. charger-2 gave 50 kW for four hours, 200 kWh: the
+higher mean, but the lower amount.
+"""
+
+import asyncio
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+from twinledger.client import Identity, Ledger, connect
+from twinledger.client import operations as op
+from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.devnet.layout import Layout
+from twinledger.ledger.canonical import INT_MAX, Timestamp
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.roles import Role
+from twinledger.mirror.web import logins
+from twinledger.mirror.web.settings import LOGINS_FILE
+from twinledger.twins.access_rules import Permission
+
+HOUR_US = 3_600_000_000
+PASSWORD = "correct horse battery"
+LOGINS = {"ada": "utility/admin", "guest": "maintenance/guest"}
+"""The guest may read no twin."""
+MARKUP = "<img src=//evil.example/x onerror=hit()></script>{{hit()}}${hit()}`\"'{c}**b**"
+CHARGER = "dtmi:utility:Charger;1"
+_MODEL = {
+    "@context": ["dtmi:dtdl:context;3", "dtmi:dtdl:extension:quantitativeTypes;1"],
+    "@id": CHARGER,
+    "@type": "Interface",
+    "displayName": "<b>Charger</b>",
+    "contents": [
+        {"@type": ["Telemetry", "Power"], "name": "power", "schema": "double", "unit": "kilowatt"},
+        {"@type": "Property", "name": "x", "schema": "double"},
+        {"@type": "Property", "name": "y", "schema": "double"},
+        {"@type": "Relationship", "name": "charges"},
+    ],
+}
+
+
+@dataclass(frozen=True)
+class Depot:
+    """Where things are: the hostile twin's transaction, its block, and the last block."""
+
+    transaction_id: str
+    hostile_height: int
+    height: int
+    yesterday_us: int
+
+
+def add_logins(folder: Path) -> None:
+    folder.mkdir()
+    for name, identity in LOGINS.items():
+        logins.add(folder / LOGINS_FILE, name, identity, PASSWORD)
+
+
+def fill(layout: Layout) -> Depot:
+    """Puts the depot on a devnet of two members."""
+    return asyncio.run(_fill(layout))
+
+
+async def _fill(layout: Layout) -> Depot:
+    start_us = (time.time_ns() // 1000 // (24 * HOUR_US) - 1) * 24 * HOUR_US
+    meter, guest = Identity.generate("utility/meter"), Identity.generate(LOGINS["guest"])
+    async with connect(profile=layout.profile, identity=layout.identity("maintenance/admin")) as other:
+        await other.identities.admit(guest.name, guest.public_key, Role.OPERATOR)
+    async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
+        await ledger.identities.admit(meter.name, meter.public_key, Role.DEVICE)
+        await ledger.models.add(_MODEL)
+        await _create(ledger, start_us)
+        hostile = await _add_hostile(ledger)
+        change = ChangeRules((("admit_member_percent", 75),))
+        await ledger.submit(op.propose((await ledger.consortium()).plan(change).ground, change))
+    async with connect(profile=layout.profile, identity=meter) as ledger:
+        for twin_id, hours, power in (("charger-2", 4, 50.0), ("charger-1", 24, 10.0)):
+            readings = [(start_us + n * HOUR_US, power + n % 2 * 2 - 1) for n in range(hours)]
+            records = [op.record(twin_id, {"power": [each]}) for each in readings]
+            last = await ledger.submit(*records, certified=True)
+    return Depot(hostile.transaction_id.hex(), hostile.height, last.height, start_us)
+
+
+async def _create(ledger: Ledger, start_us: int) -> None:
+    await ledger.submit(
+        op.create_twin("charger-1", {"x": 0.0, "y": 0.0}, model=CHARGER, observed_at=start_us),
+        op.create_twin("charger-2", {"x": 3.0, "y": 4.0}, model=CHARGER, observed_at=start_us),
+        op.create_twin("van-1", {"mileage": 1000}, model="Van", observed_at=start_us),
+        op.update_twin("van-1", {"mileage": 1250}, observed_at=start_us + 12 * HOUR_US),
+        op.relate("charger-1", "charges", "van-1", observed_at=start_us + HOUR_US),
+        op.put_rule("van-1", op.rule("everyone:device", [Permission.WRITE], path="reported")),
+    )
+
+
+async def _add_hostile(ledger: Ledger):
+    values = {
+        "text": MARKUP,
+        "hidden": "a\0b\u202ec" + "w" * 500,
+        "table": {MARKUP: [MARKUP]},
+        "due": Timestamp(INT_MAX),
+        "huge": 1.7e308,
+    }
+    deadline_us = time.time_ns() // 1000 + HOUR_US
+    return await ledger.submit(
+        op.create_twin("hostile", values, model=MARKUP),
+        op.update_twin("hostile", {"huge": -1.7e308}),
+        op.update_twin("hostile", {"late": 1}, observed_at=INT_MAX),
+        op.record("hostile", {"mood": [(deadline_us - 2 * HOUR_US, MARKUP)]}),
+        op.relate("hostile", "haunts", "van-1"),
+        op.send_command("hostile", "say", MARKUP, deadline=deadline_us),
+    )

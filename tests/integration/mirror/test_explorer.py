@@ -1,0 +1,228 @@
+"""The explorer in a real browser, on a real mirror of two nodes. `depot.py` has the data."""
+
+import asyncio
+import re
+import shlex
+import sqlite3
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+from playwright.sync_api import Page, expect
+
+from tests.integration.mirror import depot
+from tests.integration.mirror.browser import (  # noqa: F401 - fixtures
+    PHONE,
+    chromium,
+    scrolls_sideways,
+    settle,
+    tab,
+    visit,
+)
+from tests.integration.mirror.depot import CHARGER, HOUR_US, MARKUP, Depot
+from tests.integration.mirror.mirror_run import MirrorRun, devnet_in, submit
+from tests.user import User, until
+from twinledger.client import operations as op
+from twinledger.mirror.explorer import words
+
+PAGES = {
+    "/twins?q=hostile": "1 twin",
+    "/twins/hostile?chart=reported/huge": MARKUP,
+    "/blocks": "Block 1",
+    "/blocks/{hostile_height}": "admin of utility",
+    "/transactions/{transaction_id}": "onerror=hit()",
+    "/members": "maintenance-1",
+    "/proposals": "Set admit_member_percent to 75",
+    "/proposals/1": "has not voted",
+    "/no/such/page": "Not found",
+}
+"""Addresses, each with words that its page has. The other pages have tests of their own."""
+
+
+@dataclass
+class Site:
+    mirror: MirrorRun
+    depot: Depot
+    cookies: dict[str, Any] = field(default_factory=dict)
+
+    def open(self, page: Page, path: str, login: str = "ada") -> None:
+        """Opens a page. Each login fills in the form once."""
+        page.context.add_cookies(self.cookies.get(login, []))
+        page.goto(self.mirror.url + path)
+        if login not in self.cookies:
+            page.get_by_label("Name").fill(login)
+            page.get_by_label("Password").fill(depot.PASSWORD)
+            page.get_by_role("button", name="Log in").click()
+        settle(page)
+        self.cookies[login] = page.context.cookies()
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory) -> Iterator[Site]:
+    folder = tmp_path_factory.mktemp("explorer")
+    depot.add_logins(folder / "mirror")
+    (folder / "cwd").mkdir()
+    with devnet_in(folder / "D", 2) as net, pytest.MonkeyPatch.context() as patch:
+        filled = aside(depot.fill, net.layout)
+        patch.chdir(folder / "cwd")
+        with MirrorRun(net.layout, folder / "mirror", "--require-login") as mirror:
+            patch.undo()
+            until(lambda: _height(mirror) >= filled.height, "the depot is mirrored")
+            yield Site(mirror, filled)
+    assert not list((folder / "cwd").iterdir())
+    assert not [line for line in mirror.logged() if line["level"].lower() == "error"]
+
+
+def _height(mirror: MirrorRun) -> int:
+    with closing(_database(mirror)) as database:
+        return database.execute("select coalesce(max(height), -1) from mirror").fetchone()[0]
+
+
+def _database(mirror: MirrorRun) -> sqlite3.Connection:
+    (path,) = mirror.folder.glob("*.sqlite")
+    return sqlite3.connect(path, timeout=60, isolation_level=None)
+
+
+@pytest.fixture
+def page(tab) -> Page:  # noqa: F811
+    return tab
+
+
+def card(page: Page, title: str):
+    return page.locator(".card").filter(has=page.get_by_role("heading", name=title, exact=True))
+
+
+def test_every_page_shows_hostile_text_as_text_and_fits_a_phone(site, page):
+    page.set_viewport_size(PHONE)
+    for path, text in PAGES.items():
+        site.open(page, path.format(**vars(site.depot)))
+        expect(page.get_by_role("main")).to_contain_text(text)
+        assert page.locator("main img, main script, main b, main .alarm").count() == 0, path
+        assert "\u202e" not in page.inner_text("main")
+        assert not scrolls_sideways(page), path
+
+
+def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(site, page, tmp_path, monkeypatch):
+    site.open(page, "/compare")
+    answer = page.locator(".answer")
+    expect(answer).to_contain_text("240 kWh")
+    expect(answer).to_contain_text("charger-1 had the most power")
+    expect(answer).to_contain_text("24 readings, reported by meter of utility")
+    expect(page.get_by_role("row", name="charger-2")).to_contain_text("200 kWh")
+    export = page.get_by_role("link", name="Download as CSV").get_attribute("href")
+    assert "charger-2" in page.request.get(f"{site.mirror.url}{export}").text()
+
+    dialog = page.get_by_role("dialog")
+    page.get_by_role("button", name="Verify who reported it").click()
+    expect(dialog).to_contain_text("meter of utility signed the period's last reading: 11 kW")
+    page.keyboard.press("Escape")
+    expect(dialog).to_have_count(0)
+
+    page.get_by_role("button", name="Verify the figure").click()
+    expect(dialog.get_by_role("heading")).to_have_text("Proven")
+    expect(dialog).to_contain_text("Not proven: who recorded the samples")
+    with page.expect_download() as download:
+        dialog.get_by_role("button", name="Save as file").click()
+    download.value.save_as(tmp_path / download.value.suggested_filename)
+    dialog.get_by_role("button", name="Check it yourself").click()
+    expect(dialog.locator("pre")).to_be_visible()
+    program, *arguments = shlex.split(dialog.locator("pre").inner_text())
+    monkeypatch.chdir(tmp_path)
+    assert program == "twinledger"
+    assert "exactly 24 samples of charger-1's power" in User().type(*arguments)
+
+
+def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
+    site.open(page, "/twins/van-1")
+    expect(card(page, "Proven")).to_contain_text("mileage of van-1 as 1,250")
+    expect(card(page, "Connected to")).to_contain_text("charger-1 charges it")
+    expect(card(page, "Who may read this")).to_contain_text("every device may write")
+    page.keyboard.press("Tab")
+    expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
+
+    page.get_by_role("slider").press("Home")
+    page.get_by_role("slider").press("ArrowRight")
+    expect(page).to_have_url(re.compile(r"at=.*T00:15:00Z"))
+    expect(card(page, "Proven")).to_contain_text("mileage of van-1 as 1,000")
+    expect(page.locator(".figure")).to_have_text("1,000")
+    expect(card(page, "History")).not_to_contain_text("1,250")
+    expect(card(page, "Connected to")).not_to_contain_text("charger-1")
+
+    page.get_by_role("slider").press("End")
+    expect(page.locator(".figure")).to_have_text("1,250")
+    expect(card(page, "History")).to_contain_text("mileage 1,000 to 1,250")
+
+
+def test_a_value_that_was_altered_in_the_database_fails_loudly(site, page):
+    change = "update samples set number = number + ? where twin_id = 'charger-2' and time_us = ?"
+    with closing(_database(site.mirror)) as database:
+        database.execute(change, (100, site.depot.yesterday_us))
+        try:
+            site.open(page, f"/twins/charger-2?at={site.depot.yesterday_us}")
+            expect(page.locator(".figure")).to_have_text("149 kW")
+            expect(card(page, "NOT PROVEN").get_by_role("alert")).to_contain_text("Do not rely")
+            assert page.get_by_role("button", name="Save as file").count() == 0
+        finally:
+            database.execute(change, (-100, site.depot.yesterday_us))
+
+
+def test_the_overview_follows_the_ledger_and_its_search_finds_a_twin(site, page):
+    site.open(page, "/")
+    expect(card(page, "Members")).to_contain_text("maintenance")
+    search = page.get_by_role("searchbox")
+    search.fill("newcom")
+    aside(submit, site.mirror.layout, op.create_twin("newcomer", model="Bicycle"))
+    expect(card(page, "What happened last")).to_contain_text("newcomer created as Bicycle")
+    search.press("Enter")  # what was typed has survived the update
+    expect(page.get_by_role("heading", level=1)).to_have_text("newcomer")
+
+
+def test_twins_are_filtered_sorted_and_exported(site, page):
+    site.open(page, f"/twins?model={CHARGER}&sort=-telemetry/power")
+    expect(page.locator("tbody a.name")).to_have_text(["charger-2", "charger-1"])
+    page.get_by_label("Search").fill("power<20")
+    page.get_by_label("Search").press("Enter")
+    expect(page.locator("tbody a.name")).to_have_text(["charger-1"])
+    export = page.get_by_role("link", name="Download as CSV").get_attribute("href")
+    table = page.request.get(f"{site.mirror.url}{export}").text()
+    assert "charger-1" in table
+    assert "charger-2" not in table
+
+
+def test_a_login_sees_only_what_its_identity_may_read(site, page):
+    site.open(page, "/", "guest")
+    expect(page.locator(".whereabouts")).to_contain_text("guest of maintenance")
+    expect(card(page, "What happened last")).to_contain_text("Nothing has happened yet")
+    assert "charger" not in page.content()
+    site.open(page, "/twins/charger-1", "guest")
+    expect(page.get_by_role("heading", level=1)).to_have_text("Not found")
+    page.get_by_role("button", name="Log out").click()
+    expect(page.get_by_label("Password")).to_be_visible()
+    del site.cookies["guest"]
+
+
+@pytest.mark.full
+def test_a_mirror_that_copies_is_empty_or_has_lost_its_node_says_so(page, tmp_path):
+    with devnet_in(tmp_path / "D") as net:
+        net.down()
+        with MirrorRun(net.layout, tmp_path / "mirror") as mirror:
+            visit(page, f"{mirror.url}/twins")
+            expect(page.get_by_role("heading", level=1)).to_contain_text("copying")
+            aside(asyncio.run, net.up())
+            expect(page.get_by_role("main")).to_contain_text("There are no twins to show yet")
+            mirror.wait_for(aside(submit, net.layout, op.create_twin("van-2", {"seats": 3})).height)
+            visit(page, f"{mirror.url}/twins")
+            net.down()
+            expect(page.get_by_role("alert")).to_contain_text("node is silent")
+            page.get_by_role("button", name="Verify").click()
+            expect(page.get_by_role("dialog")).to_contain_text("neither proven nor refuted")
+
+
+def aside(function, *arguments):
+    """Calls a function that runs an event loop in another thread, as Playwright has this one's."""
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(function, *arguments).result()
