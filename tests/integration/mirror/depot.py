@@ -14,7 +14,6 @@ from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.canonical import INT_MAX, Timestamp
-from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.web import logins
 from twinledger.mirror.web.settings import LOGINS_FILE
@@ -64,7 +63,9 @@ def fill(layout: Layout) -> Depot:
 async def _fill(layout: Layout) -> Depot:
     start_us = (time.time_ns() // 1000 // (24 * HOUR_US) - 1) * 24 * HOUR_US
     meter, guest = Identity.generate("utility/meter"), Identity.generate(LOGINS["guest"])
-    async with connect(profile=layout.profile, identity=layout.identity("maintenance/admin")) as other:
+    async with connect(
+        profile=layout.profile, identity=layout.identity("maintenance/admin")
+    ) as other:
         await other.identities.admit(guest.name, guest.public_key, Role.OPERATOR)
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
         await ledger.identities.admit(meter.name, meter.public_key, Role.DEVICE)

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -23,11 +22,10 @@ from tests.integration.mirror.browser import (  # noqa: F401 - fixtures
     tab,
     visit,
 )
-from tests.integration.mirror.depot import CHARGER, HOUR_US, MARKUP, Depot
+from tests.integration.mirror.depot import CHARGER, MARKUP, Depot
 from tests.integration.mirror.mirror_run import MirrorRun, devnet_in, submit
 from tests.user import User, until
 from twinledger.client import operations as op
-from twinledger.mirror.explorer import words
 
 PAGES = {
     "/twins?q=hostile": "1 twin",
@@ -106,7 +104,9 @@ def test_every_page_shows_hostile_text_as_text_and_fits_a_phone(site, page):
         assert not scrolls_sideways(page), path
 
 
-def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(site, page, tmp_path, monkeypatch):
+def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
+    site, page, tmp_path, monkeypatch
+):
     site.open(page, "/compare")
     answer = page.locator(".answer")
     expect(answer).to_contain_text("240 kWh")
