@@ -151,7 +151,11 @@ def _draw(visit: Visit, question: _Question, answer: Ranking) -> None:
         export = [*twins.chosen_terms(visit), ("limit", str(_CANDIDATES)), ("format", "csv")]
         export += [("from", words.time_parameter(question.from_us))]
         export += [("to", words.time_parameter(question.to_us))]
-        elements.link("Download as CSV", elements.address(f"/api/v1/ranking/{question.quantity.key}", export), download="")
+        elements.link(
+            "Download as CSV",
+            elements.address(f"/api/v1/ranking/{question.quantity.key}", export),
+            download="",
+        )
 
 
 def _reporters(twin: RankedTwin) -> str:

@@ -9,7 +9,6 @@ from twinledger.mirror.explorer.pages import members, sentences
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import consortium, history, menus, overview
-from twinledger.mirror.reading.answers import HistoryEntry, Span
 from twinledger.mirror.reading.view import View
 
 _RECENT: Final = 6
@@ -33,17 +32,15 @@ class _Glance(NamedTuple):
     overview: overview.Overview
     consortium: Consortium
     models: int
-    span: Span | None
 
 
 def _glance(view: View, progress: Progress) -> _Glance:
     summary, models = overview.overview(view, progress), menus.models_in_use(view)
-    return _Glance(summary, consortium.current(view), len(models), menus.span(view))
+    return _Glance(summary, consortium.current(view), len(models))
 
 
-def _recent(view: View) -> list[tuple[HistoryEntry, dict[str, str]]]:
-    entries = history.recent(view, limit=_RECENT)
-    return [(each, sentences.units_of(view, each.update.twin_id)) for each in entries]
+def _recent(view: View) -> list[sentences.Update]:
+    return sentences.with_units(view, history.recent(view, limit=_RECENT))
 
 
 async def show(visit: Visit) -> None:
@@ -79,7 +76,8 @@ async def show(visit: Visit) -> None:
 def _figures(visit: Visit, glance: _Glance) -> None:
     counts, newest = glance.overview.counts, glance.overview.newest
     for alarm in glance.overview.alarms:
-        elements.alarm(alarm.text, alarm.advice)
+        if alarm.kind != "mirror_waiting":  # the frame says that, on every page
+            elements.alarm(alarm.text, alarm.advice)
     with elements.line(classes="tiles"):
         with elements.link("", "/twins", "card"):
             kinds = words.count(glance.models, "kind")
@@ -101,14 +99,14 @@ def _members(visit: Visit, glance: _Glance) -> None:
         members.entry(visit, member, glance.overview.newest)
 
 
-def _last(visit: Visit, entries: list[tuple[HistoryEntry, dict[str, str]]]) -> None:
+def _last(visit: Visit, entries: list[sentences.Update]) -> None:
     if not entries:
         elements.empty(
             "Nothing has happened yet that you may read.",
             "Updates of twins appear here as soon as they are certified.",
         )
-    for entry, units in entries:
-        sentences.update(visit, entry, units, named=True)
+    for each in entries:
+        sentences.update(visit, each, named=True)
 
 
 class _Rates:
@@ -138,8 +136,10 @@ class _Rates:
 
     def _draw(self, answer: tuple[_Scale, tuple[overview.Rate, ...]]) -> None:
         scale, rates = answer
-        whole = any(each.transactions is not None for each in rates)
-        self._title.write(f"{'Transactions' if whole else 'Blocks'} {scale.per}")
-        self._chart.show(
-            (each.from_us, each.transactions if whole else each.blocks) for each in rates
-        )
+        title, figures = "Blocks", [each.blocks for each in rates]
+        if any(each.samples for each in rates):
+            title, figures = "Readings", [each.samples or 0 for each in rates]
+        elif any(each.transactions for each in rates):
+            title, figures = "Transactions", [each.transactions or 0 for each in rates]
+        self._title.write(f"{title} {scale.per}")
+        self._chart.show(zip((each.from_us for each in rates), figures, strict=True))

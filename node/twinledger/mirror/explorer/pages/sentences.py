@@ -1,14 +1,14 @@
 """Updates as lists of sentences, and the links between the pages of a list."""
 
-from collections.abc import Iterator, Mapping
-from typing import Final
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final, NamedTuple
 
 from twinledger.client.wire import from_message
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import HistoryEntry
+from twinledger.mirror.reading.sql.fetching import Models
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import TELEMETRY
 
@@ -16,14 +16,27 @@ _EFFECTS_MAX: Final = 4
 _SENTENCE_MAX: Final = 240
 
 
-def units_of(view: View, twin_id: str) -> dict[str, str]:
-    """Returns the units of a twin's values by key."""
-    twin = twins.get(view, twin_id)
-    return {each.key: each.unit for each in (*twin.properties, *(s.last for s in twin.series))}
+class Update(NamedTuple):
+    """An update, and the units of its values by key."""
+
+    entry: HistoryEntry
+    units: Mapping[str, str]
 
 
-def update(visit: Visit, entry: HistoryEntry, units: Mapping[str, str], *, named: bool) -> None:
+def with_units(view: View, entries: Iterable[HistoryEntry]) -> list[Update]:
+    """Returns updates with the units that their twins' models have now."""
+    models, updates = Models(view), []
+    for entry in entries:
+        twin = view.twin(entry.update.twin_id)
+        series = [f"{TELEMETRY}/{each.series}" for each in entry.update.operation.record.batches]
+        keys = (*series, *(each.key for each in entry.changes))
+        updates.append(Update(entry, {key: models.words(twin.model, key)[0] for key in keys}))
+    return updates
+
+
+def update(visit: Visit, listed: Update, *, named: bool) -> None:
     """Adds an update with its Verify. `named` is for a list about many twins, on one line."""
+    entry, units = listed
     change, authors = entry.update, words.authors(entry.update.origin.authors)
     times_us = [each.times_us[-1] for each in change.operation.record.batches if each.times_us]
     time_us = max(times_us, default=change.origin.effective_time_us)

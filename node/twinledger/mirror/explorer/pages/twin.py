@@ -13,7 +13,7 @@ from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import chain, consortium, history, menus, twins
-from twinledger.mirror.reading.answers import HistoryEntry, Page, Span, TwinDetail, Value
+from twinledger.mirror.reading.answers import Span, TwinDetail, Value
 from twinledger.mirror.reading.view import View
 
 _CHARTS_MAX: Final = 3
@@ -36,6 +36,13 @@ def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
         if error.code is not Code.TWIN_NOT_FOUND or time_us is None:
             raise
         return None
+
+
+def _history(
+    view: View, twin_id: str, until_us: int | None, after: str | None
+) -> tuple[list[sentences.Update], str | None]:
+    page = history.of_twin(view, twin_id, until_us=until_us, limit=_HISTORY_PAGE, after=after)
+    return sentences.with_units(view, page.items), page.next
 
 
 def _charted(twin: TwinDetail, chosen: str) -> list[Value]:
@@ -76,7 +83,6 @@ class _TwinPage:
         self._twin: TwinDetail | None = newest
         self._older: str | None = None
         self._proving: asyncio.Task[None] | None = None
-        self._units = {each.key: each.unit for each in twin_cards.values_of(newest)}
         charted = _charted(newest, visit.parameter("chart"))
         self._main_key = charted[0].key if charted else ""
         with frame.columns() as (wide, narrow):
@@ -140,23 +146,21 @@ class _TwinPage:
         twin_cards.values(self._visit, twin, [chart.key for chart in self._charts])
         twin_cards.commands(self._visit, twin)
 
-    async def _load_history(self) -> Page[HistoryEntry]:
-        until_us = self._slider.at_us
-        return await self._visit.ask(
-            history.of_twin, self._id, until_us=until_us, limit=_HISTORY_PAGE, after=self._older
-        )
+    async def _load_history(self) -> tuple[list[sentences.Update], str | None]:
+        return await self._visit.ask(_history, self._id, self._slider.at_us, self._older)
 
-    def _draw_history(self, page: Page[HistoryEntry]) -> None:
-        if not page.items:
+    def _draw_history(self, page: tuple[list[sentences.Update], str | None]) -> None:
+        updates, older = page
+        if not updates:
             elements.empty("No updates up to this time that you may read.")
-        for entry in page.items:
-            sentences.update(self._visit, entry, self._units, named=False)
-        if page.next or self._older:
+        for each in updates:
+            sentences.update(self._visit, each, named=False)
+        if older or self._older:
             with elements.line(classes="entry"):
                 if self._older:
                     elements.button("Newest", lambda: self._turn(None))
-                if page.next:
-                    elements.button("Older", lambda: self._turn(page.next))
+                if older:
+                    elements.button("Older", lambda: self._turn(older))
 
     async def _turn(self, cursor: str | None) -> None:
         self._older = cursor
